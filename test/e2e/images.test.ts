@@ -139,7 +139,7 @@ test(
         const disk = lab.folder('manager/images');
         run('mount', '-t', 'tmpfs', '-o', 'size=4m', 'tmpfs', disk);
         try {
-          const full = /on manager \S+: the disk is full .*skein image prune/;
+          const full = /on manager \S+: the disk is full .*"docker image prune --all"/;
           await assert.rejects(pushImage(channel, 'large', [randomBytes(4_100_000)]), full);
           assert.deepEqual(readdirSync(join(disk, 'sha256')), []);
         } finally {

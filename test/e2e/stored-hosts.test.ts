@@ -72,7 +72,8 @@ async function useRestoredVolumeAndPeer(host: StoredHost): Promise<void> {
   const { name } =
     Object.values(await host.volumes()).find((each) => each?.stack === 'early') ?? assert.fail();
   await host.sh('skein stack rm early');
-  await host.until(`skein volume rm --yes ${name}`);
+  await host.sh('skein stack rm --volumes --yes early');
+  assert.doesNotMatch(await host.sh('skein volume ls -q'), new RegExp(name));
   assert.match(
     await host.sh('skein backup restore --yes --target vault early 2>&1'),
     /task early_db\.1 will start with volume \w+ at \/anonymous/,

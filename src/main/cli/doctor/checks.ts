@@ -15,6 +15,7 @@ import { isIP } from 'node:net';
 import { networkInterfaces, release } from 'node:os';
 import { dirname, join } from 'node:path';
 import { runSync } from '../../../shared/host/run.ts';
+import { FREE_SPACE_ADVICE } from '../../../shared/model/nodes/disk-space.ts';
 import { descriptorLimit } from '../../../shared/host/descriptor-limit.ts';
 import { findEngine } from '../docker/engine.ts';
 import { whyOf } from '../../../shared/kit/why.ts';
@@ -138,7 +139,7 @@ export function stateDirectory(path: string): Seen {
   const free = bavail * bsize;
   const text = `${path}, ${sizeText(free, 'fixed')} free`;
   return free < FREE_BYTES_MIN
-    ? weak(text, 'free up disk space: a manager needs it for the raft log')
+    ? weak(text, `a manager needs space for the raft log; ${FREE_SPACE_ADVICE}`)
     : good(text);
 }
 

@@ -204,6 +204,7 @@ class StackImages {
     }
     const reference = await this.#sender.send({
       name: build.repository,
+      isBuilt: true,
       tag: parseImageReference(build.image)?.tag || 'latest',
       sources: images.map((image) => ({ image })),
     });

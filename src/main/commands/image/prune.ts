@@ -10,7 +10,8 @@ export class ImagePruneCommand extends ClientCommand {
   static override summary = "Remove unused images from the cluster's store";
   static override description =
     'Keeps every image that a service uses or would use after a rollback. Without --all, it also ' +
-    'keeps the newest images of each name, and those pushed within the last hour.';
+    'keeps those pushed within the last hour, and the newest images of each name. The builds of a ' +
+    'removed service count among the newest only for a day.';
   static override flags = {
     all: Flags.boolean({ char: 'a', description: 'Remove every image that no service needs' }),
     'dry-run': Flags.boolean({ description: 'Print the images without removing them' }),

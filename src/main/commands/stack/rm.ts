@@ -1,34 +1,104 @@
 /** `skein stack rm`. */
-import { RemovalCommand } from '../../cli/base-commands/removal-command.ts';
+import { Flags } from '@oclif/core';
+import { ClientCommand } from '../../cli/base-commands/client-command.ts';
+import { eachReference } from '../../cli/base-commands/each-reference.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
-import { removeStack } from '../../../shared/client/deploy/remove.ts';
+import {
+  planDataRemoval,
+  removeStack,
+  removeStackWithData,
+} from '../../../shared/client/deploy/remove.ts';
 import { resuming } from '../../../shared/client/deploy/apply/resume.ts';
 import { specDataUses } from '../../../shared/model/data/data.ts';
+import { titleAmong } from '../../../shared/model/data/volume-titles.ts';
 import { ofStack } from '../../../shared/stack/labels.ts';
+import { CommandError } from '../../cli/command-error.ts';
+import { confirm, yesFlag } from '../../cli/confirm.ts';
+import { withCluster } from '../../cli/connection.ts';
 import { singleLine } from '../../cli/terminal/terminal-text.ts';
 import { namesText, warnOn } from '../../cli/present/plan.ts';
 import { lockOptions } from '../../cli/deploy/stack-release.ts';
 
-export class StackRmCommand extends RemovalCommand {
+export class StackRmCommand extends ClientCommand {
   static override summary = 'Remove stacks with their services, networks, secrets and configs';
   static override description =
-    'Named volumes stay on the nodes, as do anonymous volumes with the data of a Compose service. Other anonymous volumes are deleted, and so are the releases.';
+    'Named volumes stay on the nodes, as do anonymous volumes with the data of a Compose service. Other anonymous volumes are deleted, and so are the releases. ' +
+    "With --volumes, the stack's own volumes are deleted too, with their standby copies and set-aside data. External volumes, volumes that other services use, " +
+    'bind-mounted directories and backups stay. If a node with some of the data is down, the command fails and can be repeated.';
   static override usage = 'stack rm [FLAGS] STACK...';
-  static override examples = ['<%= config.bin %> <%= command.id %> shop'];
-  protected override readonly kind = 'stack';
+  static override examples = [
+    '<%= config.bin %> <%= command.id %> shop',
+    '<%= config.bin %> <%= command.id %> --volumes --yes shop-review',
+  ];
 
-  protected override async remove(cluster: Cluster, reference: string): Promise<void> {
+  static override strict = false;
+  static override flags = {
+    volumes: Flags.boolean({
+      description:
+        "Also delete the stack's volumes and built images; needs an admin who is not limited to a stack",
+    }),
+    ...yesFlag,
+  };
+
+  async run(): Promise<void> {
+    const { argv, flags } = await this.parse(StackRmCommand);
+    await withCluster(flags.socket, (cluster) =>
+      eachReference('stack', argv, async (stack) => {
+        await (flags.volumes
+          ? this.#removeWithData(cluster, stack, flags)
+          : this.#remove(cluster, stack));
+        this.print(stack);
+      }),
+    );
+  }
+
+  async #remove(cluster: Cluster, stack: string): Promise<void> {
     const { services } = await resuming(cluster, () => cluster.control.ListServices({}), {});
-    const volumes = ofStack(reference, services)
+    const volumes = ofStack(stack, services)
       .flatMap(({ spec }) => specDataUses(spec))
       .filter(({ kind }) => kind === 'volume');
-    await removeStack(cluster, reference, {
+    await removeStack(cluster, stack, {
       ...lockOptions(this.terminal),
       onWarnings: warnOn(this.terminal),
     });
     const kept = [...new Set(volumes.map(({ name }) => name))].toSorted();
     if (kept.length === 0) return;
-    const note = `Note: these volumes stay, with their data: ${namesText(kept)}. List them with "skein volume ls", and delete one with "skein volume rm"`;
-    this.terminal.err(`${singleLine(note)}\n`);
+    this.#note(
+      `these volumes stay, with their data: ${namesText(kept)}. List them with "skein volume ls", and delete one with "skein volume rm"`,
+    );
+  }
+
+  async #removeWithData(
+    cluster: Cluster,
+    stack: string,
+    flags: { readonly yes: boolean },
+  ): Promise<void> {
+    const plan = await planDataRemoval(cluster, stack);
+    for (const note of plan.notes) this.#note(note);
+    if (plan.volumes.length > 0) {
+      const titles = plan.volumes.map((name) => titleAmong(name, plan.anonymousMounts));
+      const consequence = singleLine(
+        `These volumes of stack ${stack} will be deleted, with their standby copies and set-aside data: ${titles.join(', ')}.`,
+      );
+      if (flags.yes) this.terminal.err(`${consequence}\n`);
+      await confirm(flags, consequence);
+    }
+    const { notes, left } = await removeStackWithData(
+      cluster,
+      stack,
+      plan.volumes,
+      lockOptions(this.terminal),
+    );
+    for (const note of new Set(notes).difference(new Set(plan.notes))) this.#note(note);
+    if (left.length === 0) return;
+    throw new CommandError([
+      `cannot delete all data of stack ${stack}. Its services are removed, and this is left:`,
+      ...[...new Set(left)].map((text) => `  ${singleLine(text)}`),
+      'Run the command again when the cause is gone. To give up a volume whose node cannot delete it, use "skein volume rm"',
+    ]);
+  }
+
+  #note(text: string): void {
+    this.terminal.err(`${singleLine(`Note: ${text}`)}\n`);
   }
 }

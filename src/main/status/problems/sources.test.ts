@@ -33,7 +33,8 @@ import type { HostReport } from '../../workloads/telemetry/usage/core/answers.ts
 import { HOST_BINDING } from '../../../shared/model/networks/default-address.ts';
 import { portLabel } from '../../../shared/model/networks/port-options.ts';
 import type { DiskCopy } from '../../../shared/wire/gen/disks.ts';
-import type { StoredImage } from '../../../shared/wire/gen/images.ts';
+import { ImageRecord, type StoredImage } from '../../../shared/wire/gen/images.ts';
+import { IMAGES } from '../../workloads/images/stored.ts';
 
 const DAY_MS = 86_400_000;
 const diskWith = (percent: number): DiskUsage[] => [
@@ -181,6 +182,23 @@ test("[DOC90] a node without Docker's firewall rules is advised to enable forwar
     tx.nodes.update({ ...(tx.nodes.get('a') ?? assert.fail()), description: repaired }),
   );
   assert.doesNotMatch(await lab.after(5000), /docker-firewall/);
+});
+
+test('[IMG44] a low disk advises pruning the store only where that frees space', async () => {
+  const lab = await new Lab().withNode({ role: NodeRole.MANAGER });
+  const adviceFor = (kind: string): Promise<string> => {
+    lab.disks.set(
+      'a',
+      diskWith(5).map((disk) => ({ ...disk, kind })),
+    );
+    return lab.after(31_000);
+  };
+  assert.doesNotMatch(await adviceFor('state'), /image prune/);
+  await lab.write((tx) => IMAGES.create(tx, 'image', ImageRecord.create({ digest: 'unused' })));
+  assert.match(await adviceFor('state'), /"skein image prune --all"/);
+  assert.deepEqual((await adviceFor('docker')).match(/\w+ image prune --all/g), [
+    'docker image prune --all',
+  ]);
 });
 
 test('[PRB9] [PRB11] a disk is low until it has clearly recovered, also while its node is silent', async () => {

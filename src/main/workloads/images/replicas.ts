@@ -1,11 +1,13 @@
 /** Copies blobs between managers, so that each has every stored image and nothing else. */
 import { whyOf } from '../../../shared/kit/why.ts';
 import type { Blob } from '../../../shared/lanes/images.ts';
+import { FREE_SPACE_ADVICE, PRUNE_STORE_ADVICE } from '../../../shared/model/nodes/disk-space.ts';
 import { isEngineNode } from '../../../shared/model/nodes/engines.ts';
 import { Code, hasCode, RpcError } from '../../../shared/rpc/errors.ts';
 import type { ListCompleteImagesResponse } from '../../../shared/wire/gen/images.ts';
 import type { BlobStore } from './blob-store.ts';
 import type { ImagesContext } from './context.ts';
+import { hasUnusedImages } from './retention.ts';
 import { blobsOf, digestsOf, imageRecords } from './stored.ts';
 import { type Dial, firstAnswer, openBlob, reportCorrupt } from './sources.ts';
 import { isCorrupt, TransferError } from './thread.ts';
@@ -196,15 +198,15 @@ export class Replicas {
   }
 
   #refusal({ digest }: Blob, cause: TransferError): RpcError {
-    const { nameOf, nodeId } = this.#context;
+    const { nameOf, nodeId, store } = this.#context;
     const text = `cannot store blob ${digest}`;
     if (cause.kind === 'corrupt' || cause.kind === 'aborted') {
       const code = cause.kind === 'corrupt' ? Code.INVALID_ARGUMENT : Code.UNAVAILABLE;
       return new RpcError(code, `${text}: ${cause.message}`, { cause });
     }
     const where = `in ${this.#blobs.directory} on manager ${nameOf(nodeId)}`;
-    const fix =
-      cause.kind === 'full' ? '; free space there, for example with "skein image prune"' : '';
+    const advice = store.view(hasUnusedImages) ? PRUNE_STORE_ADVICE : FREE_SPACE_ADVICE;
+    const fix = cause.kind === 'full' ? `; ${advice}` : '';
     return new RpcError(Code.RESOURCE_EXHAUSTED, `${text} ${where}: ${cause.message}${fix}`);
   }
 }

@@ -4,9 +4,12 @@ import { parseImageReference } from '../../../shared/model/images/image-referenc
 import {
   IMAGE_STORE,
   imageKeepOf,
+  storedImageOf,
   storedImageReference,
 } from '../../../shared/model/images/stored-images.ts';
 import { millisOf } from '../../../shared/model/time.ts';
+import { imageComponent } from '../../../shared/spec/image-names.ts';
+import { stackOf } from '../../../shared/stack/labels.ts';
 import type { ImageRecord } from '../../../shared/wire/gen/images.ts';
 import type { Store, Transaction } from '../../cluster/store/transaction.ts';
 import type { View } from '../../cluster/store/view.ts';
@@ -14,6 +17,8 @@ import { imageRecords, IMAGES, imageUsers } from './stored.ts';
 
 /** Time to deploy an image after its push. */
 const RECENT_MS = 60 * 60_000;
+/** The first deploy of a service creates it only after all its other builds, which may be slow. */
+const FIRST_DEPLOY_MS = 24 * 60 * 60_000;
 /** Records per raft entry. */
 const REMOVALS_MAX = 32;
 
@@ -56,11 +61,37 @@ function unused(view: View, records: readonly ImageRecord[]): ImageRecord[] {
   return records.filter(({ digest }) => users?.has(digest) !== true).toSorted(inOrder);
 }
 
+const isNamedAfter = (stack: string, name: string): boolean =>
+  name.startsWith(`${imageComponent(stack)}/`);
+
+/** The built images whose service is gone, or runs another name. Other stacks may still use them. */
+function withoutService(view: View, records: readonly ImageRecord[]): ImageRecord[] {
+  const current = new Set<string>();
+  for (const service of view.services.all()) {
+    const name = storedImageOf(service.spec.task)?.name ?? '';
+    if (isNamedAfter(stackOf(service) ?? '', name)) current.add(name);
+  }
+  return records.filter(({ name, isBuilt }) => isBuilt && !current.has(name));
+}
+
+/** The unused images with the names of a stack's builds. They may have been pushed. */
+export const unusedImagesOf = (view: View, stack: string): ImageRecord[] =>
+  unused(
+    view,
+    imageRecords(view).filter(({ name }) => isNamedAfter(stack, name)),
+  );
+
+export const hasUnusedImages = (view: View): boolean => unused(view, imageRecords(view)).length > 0;
+
 /** The unused images that have expired, or `all` of them. */
 export function prunable(view: View, nowMs: number, all: boolean): ImageRecord[] {
   const records = imageRecords(view);
   const keep = imageKeepOf([...view.clusters.all()].at(0)?.spec);
-  return unused(view, all ? records : expired(records, keep, nowMs));
+  if (all) return unused(view, records);
+  const abandoned = withoutService(view, records).filter(
+    ({ pushedAt }) => nowMs - millisOf(pushedAt) >= FIRST_DEPLOY_MS,
+  );
+  return unused(view, [...new Set([...expired(records, keep, nowMs), ...abandoned])]);
 }
 
 /** Spares the images that were deployed or pushed again meanwhile. Returns the others. */

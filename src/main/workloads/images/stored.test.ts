@@ -17,7 +17,7 @@ import { reconcileOnce } from '../../cluster/store/testing/reconcile.ts';
 import { blobFilesInUse } from './backup.ts';
 import { ABSENCE_MS, ImagesController } from './controller.ts';
 import { IMAGES, imagesOfNode, imageUsers, pinStoredImage } from './stored.ts';
-import { expired, matching } from './retention.ts';
+import { expired, matching, prunable } from './retention.ts';
 
 const HOUR_MS = 3_600_000;
 const digestOf = (digit: number): string => `sha256:${String(digit).repeat(64)}`;
@@ -45,6 +45,36 @@ test('[IMG8] the newest images of each name and those of the last hour do not ex
   assert.equal(tagsOf(expired(all, 2, 100 * HOUR_MS)), 'v3 v2 v1');
   assert.equal(tagsOf(expired(all, 0, 4.5 * HOUR_MS)), 'v3 v2 v1');
   assert.equal(tagsOf(expired(all, 5, 100 * HOUR_MS)), '');
+});
+
+test('[IMG43] the builds of a removed service expire, unless another stack uses them', async () => {
+  const { store } = openMemoryStore(realEnv);
+  const built = (digit: number, name: string) => ({ ...image(digit, name), isBuilt: true });
+  const records = [
+    built(1, 'staging/web'),
+    built(2, 'staging/web'),
+    image(3, 'staging/web'),
+    built(4, 'staging_old/web'),
+    built(5, 'staging_old/web'),
+    built(6, 'staging_old/worker'),
+  ];
+  await store.update((tx) => {
+    for (const record of records) IMAGES.create(tx, realEnv.newId(), record);
+    for (const [stack, record] of [
+      ['shop', built(1, 'staging/web')],
+      ['staging_old', built(5, 'staging_old/web')],
+    ] as const) {
+      const annotations = { name: `${stack}_web`, labels: { 'com.docker.stack.namespace': stack } };
+      const value = { image: storedImageReference({ ...record, tag: '' }) };
+      const task = { runtime: { case: 'container', value } } as const;
+      tx.services.create(Service.create({ id: stack, spec: { annotations, task } }));
+    }
+  });
+  const dueAt = (hour: number) =>
+    tagsOf(store.view((view) => prunable(view, hour * HOUR_MS, false)));
+  assert.equal(dueAt(25), '', 'a first deploy may still be building');
+  assert.equal(dueAt(26), 'v2');
+  assert.equal(dueAt(10_000), 'v2 v6');
 });
 
 const found = (text: string): string => tagsOf(matching(all, text));

@@ -127,6 +127,17 @@ export class NodeVolumes implements VolumeInventory {
       .find((stack) => stack !== '');
   }
 
+  /** The volumes that the engine of a node has labelled with this stack. */
+  namesOfStack(stack: string): string[] {
+    return [...this.#reports.values()].flatMap(({ volumes }) =>
+      [...volumes.values()].flatMap((volume) => (volume.stack === stack ? volume.name : [])),
+    );
+  }
+
+  hasReported(nodeId: string): boolean {
+    return this.#reports.has(nodeId);
+  }
+
   volumeOn(nodeId: string, name: string): ReportedVolume | undefined {
     return this.#reports.get(nodeId)?.volumes.get(name);
   }

@@ -287,6 +287,10 @@ export function removeSetAside(
   discard(tx, { id, value: next }, [data], newId);
 }
 
+/** Whether an operation keeps the volume from being removed. */
+export const isBusy = (view: View, record: VolumeRecord): boolean =>
+  record.operation !== undefined && !isLost(view, record);
+
 /** Removes a record with its copies, and its policy unless another volume needs that. Returns the record. */
 export function remove(tx: Transaction, recordId: string, newId: () => string): VolumeRecord {
   const record = recordOf(tx, recordId);
@@ -294,7 +298,7 @@ export function remove(tx: Transaction, recordId: string, newId: () => string): 
   const mounts = serviceMounts(tx);
   refuseMounted(name, mountersOf(tx, { id: recordId, value: record }, mounts.get(name) ?? []));
   const { operation, unswapped, standbys, setAside } = record;
-  if (operation !== undefined && !isLost(tx, record))
+  if (operation !== undefined && isBusy(tx, record))
     throw refused(
       `cannot remove volume ${name}: it is ${operationTitle(operation)}. Wait for that`,
     );

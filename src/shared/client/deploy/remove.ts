@@ -1,5 +1,6 @@
 /** Takes a whole stack out of the cluster. */
 import { ofStack } from '../../stack/labels.ts';
+import type { RemoveStackDataResponse } from '../../wire/gen/volumes.ts';
 import type { Cluster } from '../cluster.ts';
 import { tasksHaveToEnd } from './apply/waits.ts';
 import { ClientError } from '../errors.ts';
@@ -19,11 +20,47 @@ export const removeStack = (
   name: string,
   { onWarnings, ...options }: LockOptions & CheckOptions = {},
 ): Promise<void> =>
-  withStackLock(cluster, { ...options, stack: name, action: 'removal' }, (lock) =>
-    removeLocked(cluster, lock, onWarnings),
-  );
+  withStackLock(cluster, { ...options, stack: name, action: 'removal' }, async (lock) => {
+    if (await removeLocked(cluster, lock, onWarnings)) return;
+    throw new ClientError(
+      'not-found',
+      `stack ${name} not found; list stacks with "skein stack ls"`,
+    );
+  });
 
-async function removeLocked(cluster: Cluster, lock: StackLock, warn?: Warn): Promise<void> {
+/** The volumes that `removeStackWithData` would delete. It is refused to those who may not do that. */
+export async function planDataRemoval(
+  cluster: Cluster,
+  stack: string,
+): Promise<RemoveStackDataResponse> {
+  const ask = () =>
+    unless(Code.UNIMPLEMENTED, cluster.volumes.RemoveStackData({ stack, dryRun: true }));
+  const plan = await resuming(cluster, ask, { isFirstCall: true });
+  if (plan !== undefined) return plan;
+  throw new ClientError(
+    'refused',
+    `cannot remove the volumes of stack ${stack}: a manager is a Docker Engine or runs an older version of Skein. Upgrade it, or omit --volumes and use "skein volume rm"`,
+  );
+}
+
+/** Also deletes these volumes, and the stack's anonymous volumes, built images and records. The rest may be gone already. */
+export const removeStackWithData = (
+  cluster: Cluster,
+  stack: string,
+  volumes: readonly string[],
+  options: LockOptions,
+): Promise<RemoveStackDataResponse> =>
+  withStackLock(cluster, { ...options, stack, action: 'removal' }, async (lock) => {
+    await removeLocked(cluster, lock);
+    return resuming(
+      cluster,
+      () => cluster.volumes.RemoveStackData({ stack, volumes }, { signal: lock.signal }),
+      lock,
+    );
+  });
+
+/** Resolves with false if nothing belongs to the stack. */
+async function removeLocked(cluster: Cluster, lock: StackLock, warn?: Warn): Promise<boolean> {
   const { control, releases } = cluster;
   const { stack: name, lockId } = lock;
   const list = async () => ({
@@ -34,12 +71,7 @@ async function removeLocked(cluster: Cluster, lock: StackLock, warn?: Warn): Pro
     releases: await listReleases(cluster, name),
   });
   const first = await resuming(cluster, list, lock);
-  if (Object.values(first).every(({ length }) => length === 0)) {
-    throw new ClientError(
-      'not-found',
-      `stack ${name} not found; list stacks with "skein stack ls"`,
-    );
-  }
+  if (Object.values(first).every(({ length }) => length === 0)) return false;
   const serviceIds = first.services.map(({ id }) => id);
   const actions = serviceIds.map((service) => ({ service, verb: 'remove' }));
   await resuming(cluster, () => warnOf(cluster, { actions }, warn), lock);
@@ -57,4 +89,5 @@ async function removeLocked(cluster: Cluster, lock: StackLock, warn?: Warn): Pro
     for (const { id } of networks) await control.RemoveNetwork({ networkId: id });
   };
   await resuming(cluster, remove, lock);
+  return true;
 }

@@ -34,6 +34,10 @@ export const KEPT_FILES_LABEL = LABELS.keptFiles.key;
 /** Begins the names of the engine volumes that hold read-only archives. */
 export const UNPACKED_VOLUME_PREFIX = 'skein-sent-';
 
+/** Whether the volume stands for a relative directory that the stack's file bind-mounts. */
+export const isDirectoryVolume = (stack: string, name: string): boolean =>
+  name.startsWith(`${stack}_dir-`);
+
 export type Owner = { readonly uid: number; readonly gid: number };
 
 /** The owner and the mode that a directory had on the machine of its first deploy. */

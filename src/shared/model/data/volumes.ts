@@ -62,6 +62,9 @@ export const directoryVolumeName = (name: string, directory: string): string =>
 /** The directory on a volume's home in which it is captured. */
 export const mirrorDirectory = (recordId: string): string => `capture-${recordId}`;
 
+/** Stands for the mirror in a job to discard it. An older node, which would not wait for a backup that reads it, finds no such directory. */
+export const MIRROR_DISCARD = 'mirror';
+
 /** The parts of a volume's settings, which are replaced separately: by their keys in files, and their fields. */
 export const SETTINGS_PARTS = {
   copies: 'copies',

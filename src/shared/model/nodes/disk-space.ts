@@ -20,3 +20,10 @@ export const diskPlugin = (disk: { readonly kind: string; readonly full: boolean
 /** A new task needs space in the state directory as well as in Docker's data root. */
 export const hasFullDisk = (plugins: readonly Plugin[] | undefined): boolean =>
   plugins?.some(({ type, name }) => type === DISK_PLUGIN && name.endsWith(' full')) ?? false;
+
+/** Without `--all`, Docker removes only images that have no tag, and those of tasks have one. */
+export const FREE_SPACE_ADVICE =
+  'enlarge the disk or free space on it: if Docker uses it, "docker image prune --all" on that host deletes the images that no container uses';
+
+/** For a manager's state directory, if a stored image is unused. Without `--all`, nothing more is removed than has expired anyway. */
+export const PRUNE_STORE_ADVICE = 'delete the unused stored images with "skein image prune --all"';

@@ -2476,6 +2476,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['digest', 'digest', 3, 'string', 'optional'],
     ['platforms', 'platforms', 4, 'skein.v1.PlatformImage', 'repeated'],
     ['pushed_at', 'pushedAt', 5, 'google.protobuf.Timestamp', 'optional'],
+    ['is_built', 'isBuilt', 6, 'bool', 'optional'],
   ],
   'skein.v1.StoredImage': [
     ['record', 'record', 1, 'skein.v1.ImageRecord', 'optional'],
@@ -2489,6 +2490,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['name', 'name', 1, 'string', 'optional'],
     ['tag', 'tag', 2, 'string', 'optional'],
     ['configs', 'configs', 3, 'bytes', 'repeated'],
+    ['is_built', 'isBuilt', 4, 'bool', 'optional'],
   ],
   'skein.v1.CommitImageResponse': [['image', 'image', 1, 'skein.v1.StoredImage', 'optional']],
   'skein.v1.ListImagesRequest': [],
@@ -2666,6 +2668,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['is_used', 'isUsed', 7, 'bool', 'optional'],
     ['is_portable', 'isPortable', 8, 'bool', 'optional'],
     ['left_on', 'leftOn', 9, 'skein.v1.VolumePlace', 'optional'],
+    ['stack', 'stack', 10, 'string', 'optional'],
   ],
   'skein.v1.TaskMounts': [
     ['task_id', 'taskId', 1, 'string', 'optional'],
@@ -3973,6 +3976,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['start_checks', 'startChecks', 45, 'skein.v1.StartCheck', 'repeated'],
     ['receives_files', 'receivesFiles', 115, 'bool', 'optional'],
     ['has_only_sent_files', 'hasOnlySentFiles', 140, 'bool', 'optional'],
+    ['is_external', 'isExternal', 200, 'bool', 'optional'],
     ['refilled_at', 'refilledAt', 141, 'google.protobuf.Timestamp', 'optional'],
     ['rewinds', 'rewinds', 170, 'skein.v1.VolumeRewind', 'repeated'],
     ['joint_restore', 'jointRestore', 160, 'skein.v1.JointRestore', 'optional'],
@@ -4129,6 +4133,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['name', 'name', 3, 'string', 'optional'],
     ['directory', 'directory', 4, 'string', 'optional'],
     ['round', 'round', 5, 'uint32', 'optional'],
+    ['stack', 'stack', 30, 'string', 'optional'],
   ],
   'skein.v1.VolumePlace': [
     ['node_id', 'nodeId', 1, 'string', 'optional'],
@@ -4312,6 +4317,17 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
   'skein.v1.RemoveNamedVolumeResponse': [
     ['kept_because', 'keptBecause', 1, 'string', 'optional'],
     ['failed', 'failed', 2, 'bool', 'optional'],
+  ],
+  'skein.v1.RemoveStackDataRequest': [
+    ['stack', 'stack', 1, 'string', 'optional'],
+    ['dry_run', 'dryRun', 2, 'bool', 'optional'],
+    ['volumes', 'volumes', 3, 'string', 'repeated'],
+  ],
+  'skein.v1.RemoveStackDataResponse': [
+    ['volumes', 'volumes', 1, 'string', 'repeated'],
+    ['anonymous_mounts', 'anonymousMounts', 2, 'skein.v1.AnonymousMount', 'repeated'],
+    ['notes', 'notes', 3, 'string', 'repeated'],
+    ['left', 'left', 4, 'string', 'repeated'],
   ],
   'skein.v1.SetVolumeSettingsRequest': [
     ['name', 'name', 1, 'string', 'optional'],

@@ -155,9 +155,10 @@ export type ImageRecord = {
   readonly digest: string;
   readonly platforms: readonly PlatformImage[];
   readonly pushedAt: Timestamp | undefined;
+  readonly isBuilt: boolean;
 };
 
-const KNOWN_ImageRecord: ReadonlySet<number> = new Set([1, 2, 3, 4, 5]);
+const KNOWN_ImageRecord: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6]);
 export const ImageRecord: Codec<ImageRecord> = {
   name: 'skein.v1.ImageRecord',
   create(init: Init<ImageRecord> = {}): ImageRecord {
@@ -167,12 +168,17 @@ export const ImageRecord: Codec<ImageRecord> = {
       digest: init.digest ?? '',
       platforms: (init.platforms ?? []).map((v) => PlatformImage.create(v)),
       pushedAt: init.pushedAt === undefined ? undefined : Timestamp.create(init.pushedAt),
+      isBuilt: init.isBuilt ?? false,
     };
   },
   encode: (message) => encodeWith(ImageRecord.write, message),
   decode: (bytes) => decodeWith('skein.v1.ImageRecord', ImageRecord.read, bytes),
   write(w: Writer, m: ImageRecord): void {
     let mark = 0;
+    if (m.isBuilt !== false) {
+      w.bool(m.isBuilt);
+      w.varint(48);
+    }
     if (m.pushedAt !== undefined) {
       mark = w.length;
       Timestamp.write(w, m.pushedAt);
@@ -205,6 +211,7 @@ export const ImageRecord: Codec<ImageRecord> = {
     let _digest: string = '';
     const _platforms: PlatformImage[] = [];
     let _pushedAt: Timestamp | undefined;
+    let _isBuilt: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -225,6 +232,9 @@ export const ImageRecord: Codec<ImageRecord> = {
           _pushedAt = Timestamp.read(r, (inner = r.nested(end)));
           r.leave(inner);
           break;
+        case 48:
+          _isBuilt = r.bool();
+          break;
         default:
           r.skip(tag, KNOWN_ImageRecord);
       }
@@ -235,6 +245,7 @@ export const ImageRecord: Codec<ImageRecord> = {
       digest: _digest,
       platforms: _platforms,
       pushedAt: _pushedAt,
+      isBuilt: _isBuilt,
     };
   },
 };
@@ -341,9 +352,10 @@ export type CommitImageRequest = {
   readonly name: string;
   readonly tag: string;
   readonly configs: readonly Uint8Array[];
+  readonly isBuilt: boolean;
 };
 
-const KNOWN_CommitImageRequest: ReadonlySet<number> = new Set([1, 2, 3]);
+const KNOWN_CommitImageRequest: ReadonlySet<number> = new Set([1, 2, 3, 4]);
 export const CommitImageRequest: Codec<CommitImageRequest> = {
   name: 'skein.v1.CommitImageRequest',
   create(init: Init<CommitImageRequest> = {}): CommitImageRequest {
@@ -351,11 +363,16 @@ export const CommitImageRequest: Codec<CommitImageRequest> = {
       name: init.name ?? '',
       tag: init.tag ?? '',
       configs: [...(init.configs ?? [])],
+      isBuilt: init.isBuilt ?? false,
     };
   },
   encode: (message) => encodeWith(CommitImageRequest.write, message),
   decode: (bytes) => decodeWith('skein.v1.CommitImageRequest', CommitImageRequest.read, bytes),
   write(w: Writer, m: CommitImageRequest): void {
+    if (m.isBuilt !== false) {
+      w.bool(m.isBuilt);
+      w.varint(32);
+    }
     for (let i = m.configs.length - 1; i >= 0; i -= 1) {
       w.bytes(m.configs[i]!);
       w.varint(26);
@@ -373,6 +390,7 @@ export const CommitImageRequest: Codec<CommitImageRequest> = {
     let _name: string = '';
     let _tag: string = '';
     const _configs: Uint8Array[] = [];
+    let _isBuilt: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -385,6 +403,9 @@ export const CommitImageRequest: Codec<CommitImageRequest> = {
         case 26:
           _configs.push(r.bytes());
           break;
+        case 32:
+          _isBuilt = r.bool();
+          break;
         default:
           r.skip(tag, KNOWN_CommitImageRequest);
       }
@@ -393,6 +414,7 @@ export const CommitImageRequest: Codec<CommitImageRequest> = {
       name: _name,
       tag: _tag,
       configs: _configs,
+      isBuilt: _isBuilt,
     };
   },
 };

@@ -445,9 +445,10 @@ export type BindRecord = {
   readonly isUsed: boolean;
   readonly isPortable: boolean;
   readonly leftOn: VolumePlace | undefined;
+  readonly stack: string;
 };
 
-const KNOWN_BindRecord: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8, 9]);
+const KNOWN_BindRecord: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8, 9, 10]);
 export const BindRecord: Codec<BindRecord> = {
   name: 'skein.v1.BindRecord',
   create(init: Init<BindRecord> = {}): BindRecord {
@@ -461,12 +462,17 @@ export const BindRecord: Codec<BindRecord> = {
       isUsed: init.isUsed ?? false,
       isPortable: init.isPortable ?? false,
       leftOn: init.leftOn === undefined ? undefined : VolumePlace.create(init.leftOn),
+      stack: init.stack ?? '',
     };
   },
   encode: (message) => encodeWith(BindRecord.write, message),
   decode: (bytes) => decodeWith('skein.v1.BindRecord', BindRecord.read, bytes),
   write(w: Writer, m: BindRecord): void {
     let mark = 0;
+    if (m.stack !== '') {
+      w.string(m.stack);
+      w.varint(82);
+    }
     if (m.leftOn !== undefined) {
       mark = w.length;
       VolumePlace.write(w, m.leftOn);
@@ -521,6 +527,7 @@ export const BindRecord: Codec<BindRecord> = {
     let _isUsed: boolean = false;
     let _isPortable: boolean = false;
     let _leftOn: VolumePlace | undefined;
+    let _stack: string = '';
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -554,6 +561,9 @@ export const BindRecord: Codec<BindRecord> = {
           _leftOn = VolumePlace.read(r, (inner = r.nested(end)));
           r.leave(inner);
           break;
+        case 82:
+          _stack = r.string();
+          break;
         default:
           r.skip(tag, KNOWN_BindRecord);
       }
@@ -568,6 +578,7 @@ export const BindRecord: Codec<BindRecord> = {
       isUsed: _isUsed,
       isPortable: _isPortable,
       leftOn: _leftOn,
+      stack: _stack,
     };
   },
 };

@@ -101,6 +101,7 @@ export type VolumeRecord = {
   readonly startChecks: readonly StartCheck[];
   readonly receivesFiles: boolean;
   readonly hasOnlySentFiles: boolean;
+  readonly isExternal: boolean;
   readonly refilledAt: Timestamp | undefined;
   readonly rewinds: readonly VolumeRewind[];
   readonly jointRestore: JointRestore | undefined;
@@ -108,7 +109,7 @@ export type VolumeRecord = {
 
 const KNOWN_VolumeRecord: ReadonlySet<number> = new Set([
   1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 30, 31, 32, 45,
-  115, 140, 141, 170, 160,
+  115, 140, 200, 141, 170, 160,
 ]);
 export const VolumeRecord: Codec<VolumeRecord> = {
   name: 'skein.v1.VolumeRecord',
@@ -148,6 +149,7 @@ export const VolumeRecord: Codec<VolumeRecord> = {
       startChecks: (init.startChecks ?? []).map((v) => StartCheck.create(v)),
       receivesFiles: init.receivesFiles ?? false,
       hasOnlySentFiles: init.hasOnlySentFiles ?? false,
+      isExternal: init.isExternal ?? false,
       refilledAt: init.refilledAt === undefined ? undefined : Timestamp.create(init.refilledAt),
       rewinds: (init.rewinds ?? []).map((v) => VolumeRewind.create(v)),
       jointRestore:
@@ -158,6 +160,10 @@ export const VolumeRecord: Codec<VolumeRecord> = {
   decode: (bytes) => decodeWith('skein.v1.VolumeRecord', VolumeRecord.read, bytes),
   write(w: Writer, m: VolumeRecord): void {
     let mark = 0;
+    if (m.isExternal !== false) {
+      w.bool(m.isExternal);
+      w.varint(1600);
+    }
     for (let i = m.rewinds.length - 1; i >= 0; i -= 1) {
       mark = w.length;
       VolumeRewind.write(w, m.rewinds[i]!);
@@ -355,6 +361,7 @@ export const VolumeRecord: Codec<VolumeRecord> = {
     const _startChecks: StartCheck[] = [];
     let _receivesFiles: boolean = false;
     let _hasOnlySentFiles: boolean = false;
+    let _isExternal: boolean = false;
     let _refilledAt: Timestamp | undefined;
     const _rewinds: VolumeRewind[] = [];
     let _jointRestore: JointRestore | undefined;
@@ -463,6 +470,9 @@ export const VolumeRecord: Codec<VolumeRecord> = {
         case 1120:
           _hasOnlySentFiles = r.bool();
           break;
+        case 1600:
+          _isExternal = r.bool();
+          break;
         case 1130:
           _refilledAt = Timestamp.read(r, (inner = r.nested(end)));
           r.leave(inner);
@@ -508,6 +518,7 @@ export const VolumeRecord: Codec<VolumeRecord> = {
       startChecks: _startChecks,
       receivesFiles: _receivesFiles,
       hasOnlySentFiles: _hasOnlySentFiles,
+      isExternal: _isExternal,
       refilledAt: _refilledAt,
       rewinds: _rewinds,
       jointRestore: _jointRestore,
@@ -2358,9 +2369,10 @@ export type VolumeDiscard = {
   readonly name: string;
   readonly directory: string;
   readonly round: number;
+  readonly stack: string;
 };
 
-const KNOWN_VolumeDiscard: ReadonlySet<number> = new Set([1, 2, 3, 4, 5]);
+const KNOWN_VolumeDiscard: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 30]);
 export const VolumeDiscard: Codec<VolumeDiscard> = {
   name: 'skein.v1.VolumeDiscard',
   create(init: Init<VolumeDiscard> = {}): VolumeDiscard {
@@ -2370,11 +2382,16 @@ export const VolumeDiscard: Codec<VolumeDiscard> = {
       name: init.name ?? '',
       directory: init.directory ?? '',
       round: init.round ?? 0,
+      stack: init.stack ?? '',
     };
   },
   encode: (message) => encodeWith(VolumeDiscard.write, message),
   decode: (bytes) => decodeWith('skein.v1.VolumeDiscard', VolumeDiscard.read, bytes),
   write(w: Writer, m: VolumeDiscard): void {
+    if (m.stack !== '') {
+      w.string(m.stack);
+      w.varint(242);
+    }
     if (m.round !== 0) {
       w.varint(m.round);
       w.varint(40);
@@ -2402,6 +2419,7 @@ export const VolumeDiscard: Codec<VolumeDiscard> = {
     let _name: string = '';
     let _directory: string = '';
     let _round: number = 0;
+    let _stack: string = '';
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -2420,6 +2438,9 @@ export const VolumeDiscard: Codec<VolumeDiscard> = {
         case 40:
           _round = r.uint32();
           break;
+        case 242:
+          _stack = r.string();
+          break;
         default:
           r.skip(tag, KNOWN_VolumeDiscard);
       }
@@ -2430,6 +2451,7 @@ export const VolumeDiscard: Codec<VolumeDiscard> = {
       name: _name,
       directory: _directory,
       round: _round,
+      stack: _stack,
     };
   },
 };

@@ -1532,6 +1532,144 @@ export const RemoveNamedVolumeResponse: Codec<RemoveNamedVolumeResponse> = {
   },
 };
 
+export type RemoveStackDataRequest = {
+  readonly stack: string;
+  readonly dryRun: boolean;
+  readonly volumes: readonly string[];
+};
+
+const KNOWN_RemoveStackDataRequest: ReadonlySet<number> = new Set([1, 2, 3]);
+export const RemoveStackDataRequest: Codec<RemoveStackDataRequest> = {
+  name: 'skein.v1.RemoveStackDataRequest',
+  create(init: Init<RemoveStackDataRequest> = {}): RemoveStackDataRequest {
+    return {
+      stack: init.stack ?? '',
+      dryRun: init.dryRun ?? false,
+      volumes: [...(init.volumes ?? [])],
+    };
+  },
+  encode: (message) => encodeWith(RemoveStackDataRequest.write, message),
+  decode: (bytes) =>
+    decodeWith('skein.v1.RemoveStackDataRequest', RemoveStackDataRequest.read, bytes),
+  write(w: Writer, m: RemoveStackDataRequest): void {
+    for (let i = m.volumes.length - 1; i >= 0; i -= 1) {
+      w.string(m.volumes[i]!);
+      w.varint(26);
+    }
+    if (m.dryRun !== false) {
+      w.bool(m.dryRun);
+      w.varint(16);
+    }
+    if (m.stack !== '') {
+      w.string(m.stack);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): RemoveStackDataRequest {
+    let _stack: string = '';
+    let _dryRun: boolean = false;
+    const _volumes: string[] = [];
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _stack = r.string();
+          break;
+        case 16:
+          _dryRun = r.bool();
+          break;
+        case 26:
+          _volumes.push(r.string());
+          break;
+        default:
+          r.skip(tag, KNOWN_RemoveStackDataRequest);
+      }
+    }
+    return {
+      stack: _stack,
+      dryRun: _dryRun,
+      volumes: _volumes,
+    };
+  },
+};
+
+export type RemoveStackDataResponse = {
+  readonly volumes: readonly string[];
+  readonly anonymousMounts: readonly AnonymousMount[];
+  readonly notes: readonly string[];
+  readonly left: readonly string[];
+};
+
+const KNOWN_RemoveStackDataResponse: ReadonlySet<number> = new Set([1, 2, 3, 4]);
+export const RemoveStackDataResponse: Codec<RemoveStackDataResponse> = {
+  name: 'skein.v1.RemoveStackDataResponse',
+  create(init: Init<RemoveStackDataResponse> = {}): RemoveStackDataResponse {
+    return {
+      volumes: [...(init.volumes ?? [])],
+      anonymousMounts: (init.anonymousMounts ?? []).map((v) => AnonymousMount.create(v)),
+      notes: [...(init.notes ?? [])],
+      left: [...(init.left ?? [])],
+    };
+  },
+  encode: (message) => encodeWith(RemoveStackDataResponse.write, message),
+  decode: (bytes) =>
+    decodeWith('skein.v1.RemoveStackDataResponse', RemoveStackDataResponse.read, bytes),
+  write(w: Writer, m: RemoveStackDataResponse): void {
+    let mark = 0;
+    for (let i = m.left.length - 1; i >= 0; i -= 1) {
+      w.string(m.left[i]!);
+      w.varint(34);
+    }
+    for (let i = m.notes.length - 1; i >= 0; i -= 1) {
+      w.string(m.notes[i]!);
+      w.varint(26);
+    }
+    for (let i = m.anonymousMounts.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      AnonymousMount.write(w, m.anonymousMounts[i]!);
+      w.close(mark);
+      w.varint(18);
+    }
+    for (let i = m.volumes.length - 1; i >= 0; i -= 1) {
+      w.string(m.volumes[i]!);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): RemoveStackDataResponse {
+    let inner = 0;
+    const _volumes: string[] = [];
+    const _anonymousMounts: AnonymousMount[] = [];
+    const _notes: string[] = [];
+    const _left: string[] = [];
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _volumes.push(r.string());
+          break;
+        case 18:
+          _anonymousMounts.push(AnonymousMount.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
+        case 26:
+          _notes.push(r.string());
+          break;
+        case 34:
+          _left.push(r.string());
+          break;
+        default:
+          r.skip(tag, KNOWN_RemoveStackDataResponse);
+      }
+    }
+    return {
+      volumes: _volumes,
+      anonymousMounts: _anonymousMounts,
+      notes: _notes,
+      left: _left,
+    };
+  },
+};
+
 export type SetVolumeSettingsRequest = {
   readonly name: string;
   readonly settings: VolumeSettings | undefined;

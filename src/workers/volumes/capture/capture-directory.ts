@@ -3,6 +3,7 @@
  * as clones where the file system has reflinks (XFS, btrfs), and otherwise as a mirror.
  */
 import { isEmpty } from '../../../shared/host/files.ts';
+import { FREE_SPACE_ADVICE } from '../../../shared/model/nodes/disk-space.ts';
 import { whyOf } from '../../../shared/kit/why.ts';
 import { ChangedBlocks } from './changed-blocks.ts';
 import { canClone, cloneAll, cloneChanges, cloneLive } from './clones.ts';
@@ -30,8 +31,7 @@ type Unverified = {
   readonly baseline: Baseline;
 };
 
-const SPACE_ADVICE =
-  'Free space on that disk or enlarge it; a volume of plain files needs no mirror with "pause: false"';
+const SPACE_ADVICE = `A volume of plain files needs no mirror with "pause: false". Otherwise ${FREE_SPACE_ADVICE}`;
 /** A new mirror must leave this multiple of the reserve, so that it is not deleted again at once. */
 const NEW_MIRROR_RESERVES = 1.5;
 

@@ -1,6 +1,4 @@
 /** Finds the volumes that hold only sent files, and lets their tasks start on another node when theirs is lost (VAPI22). */
-import { posix } from 'node:path';
-import { EMPTY_DIRECTORY, packArchive } from '../../../../shared/host/file-archive.ts';
 import { hasMountAbility } from '../../../../shared/model/data/mount-labels.ts';
 import { millisOf, timestampOf } from '../../../../shared/model/time.ts';
 import { canBeRefilled } from '../../../../shared/model/data/volume-place.ts';
@@ -22,6 +20,7 @@ import { volumeOf } from '../../../workloads/volumes/moves/begin.ts';
 import { taskGroupOf, slotsOfAll, type Volume } from '../../../workloads/volumes/moves/groups.ts';
 import { homeNodesOf, isUp } from '../../../workloads/volumes/moves/wishes.ts';
 import { reset } from '../../../workloads/volumes/operations.ts';
+import { emptyArchiveFor, showsOnlySentFiles } from '../../../workloads/volumes/only-sent-files.ts';
 import { settingsOf, volumeRecords } from '../../../workloads/volumes/stored.ts';
 import { type Hosts, mayLeaveHome, SILENCE_MS, type Timing } from './lost-anonymous.ts';
 
@@ -31,17 +30,6 @@ const IDLE_FACTOR = 50;
 const LOST_POLL_MS = 1000;
 /** A container may have written after the last check, so a refill is reported for this long. */
 const REPORTED_MS = 24 * 3_600_000;
-
-/**
- * A directory with only placeholders such as `.gitkeep` exists to be written to.
- * @param changes what an empty archive would do to the volume
- */
-function showsOnlySentFiles({ deleted, hasWrites, restored, heldBack }: SentChanges): boolean {
-  const directories = new Set(deleted.map((path) => posix.dirname(path)));
-  const isContent = (path: string): boolean =>
-    !directories.has(path) && !posix.basename(path).startsWith('.');
-  return !hasWrites && restored.length + heldBack.length === 0 && deleted.some(isContent);
-}
 
 const change =
   (id: string, fields: Partial<VolumeRecord>): Write =>
@@ -72,8 +60,7 @@ export function sentDirectories(
   function* check({ id, value: { name, epoch } }: Volume, nodeId: string): Reconciliation {
     const beganMs = env.nowMs();
     const answers: (SentChanges | string)[] = [];
-    const archive = { volume: name, outline: packArchive([EMPTY_DIRECTORY]), ignoredPaths: [] };
-    yield inventory.preview?.(nodeId, archive).then((answer) => answers.push(answer));
+    yield inventory.preview?.(nodeId, emptyArchiveFor(name)).then((answer) => answers.push(answer));
     const [changes] = answers;
     const record = store.head((view) => volumeRecords.get(view, id))?.value;
     // A node that does not answer may just have been lost, so its last answer stays.

@@ -454,6 +454,11 @@ test('a deployer', async (t) => {
     await deployer.tokens.GetSpecApproval({
       spec: { ...spec, endpoint: { ports: [{ publishedPort: 8080 }] } },
     });
+    await assert.rejects(
+      skein(ci, 'stack:rm', '--volumes', '--yes', 'shop'),
+      /needs the role admin/,
+    );
+    await stored('shop_renamed');
     await skein(ci, 'stack:rm', 'shop');
   });
 

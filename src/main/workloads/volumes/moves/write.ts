@@ -8,14 +8,14 @@ import type { Directory, Transition } from './transitions.ts';
 /** Has nodes delete directories of a volume, whenever they are reachable. */
 export function discard(
   tx: Transaction,
-  { id: recordId, value: { name } }: Stored<Pick<VolumeRecord, 'name'>>,
+  { id: recordId, value: { name, stack = '' } }: Stored<{ name: string; stack?: string }>,
   directories: readonly Directory[],
   newId: () => string,
 ): void {
   for (const { place, directory } of directories) {
     if (place === undefined || directory === '' || tx.nodes.get(place.nodeId) === undefined)
       continue;
-    const value = VolumeDiscard.create({ nodeId: place.nodeId, recordId, name, directory });
+    const value = VolumeDiscard.create({ nodeId: place.nodeId, recordId, name, directory, stack });
     volumeDiscards.create(tx, newId(), value);
   }
 }

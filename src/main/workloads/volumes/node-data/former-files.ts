@@ -46,3 +46,15 @@ export function* formerFiles(view: View, { specs, stack }: PlannedChange): Itera
     }
   }
 }
+
+/** Forgets the written files of a stack's removed services. Returns where they are. */
+export function forgetFormerFilesOf(tx: Transaction, stack: string): string[] {
+  const copies = formerRecords(tx)
+    .flatMap(({ value }) => value.changedFiles)
+    .filter(({ key }) => key.startsWith(`${stack}:`));
+  forgetFormerCopies(
+    tx,
+    copies.map(({ key }) => key),
+  );
+  return copies.map((copy) => copyText(tx, copy));
+}

@@ -14,6 +14,7 @@ import type { Cancellation } from '../../../../../shared/host/tasks/cancellation
 import { dataKindOf } from '../../../../../shared/model/data/data.ts';
 import { ANONYMOUS } from '../../../../../shared/model/data/node-data.ts';
 import { TASK_ID_LABEL } from '../../../../../shared/model/names.ts';
+import { STACK_LABEL } from '../../../../../shared/model/stack-names.ts';
 import { cleanPath } from '../../../../../shared/model/tasks/docker-socket.ts';
 import type { Task } from '../../../../../shared/wire/gen/objects.ts';
 import type { ContainerSpec } from '../../../../../shared/wire/gen/specs.ts';
@@ -63,7 +64,12 @@ function withName(mount: Mount, task: Task): Mount {
   const { target, readonly, volumeOptions } = mount;
   if (dataKindOf(mount) !== 'anonymous' || readonly || !keepsVolumeAt(task, cleanPath(target)))
     return mount;
-  const owner = { [NODE_ID_LABEL]: task.nodeId, [TASK_ID_LABEL]: task.id };
+  const stack = task.serviceAnnotations.labels[STACK_LABEL];
+  const owner = {
+    [NODE_ID_LABEL]: task.nodeId,
+    [TASK_ID_LABEL]: task.id,
+    ...(stack !== undefined && { [STACK_LABEL]: stack }),
+  };
   return Mount.create({
     ...mount,
     source: randomBytes(32).toString('hex'),

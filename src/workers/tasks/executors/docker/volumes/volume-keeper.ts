@@ -184,8 +184,9 @@ export class VolumeKeeper {
       if (name.startsWith(UNPACKED_VOLUME_PREFIX)) continue;
       const data = localDataOf(found);
       const [isLocal, path] = [data !== undefined, data?.path ?? found.Mountpoint];
-      if (ANONYMOUS.test(name) && !(await isMarkedWritten(path))) continue;
       const stack = stackOf({ spec: { annotations: { labels: Labels ?? {} } } }) ?? '';
+      // A program may first write when it stops, too late for a report to the removal of its stack.
+      if (ANONYMOUS.test(name) && stack === '' && !(await isMarkedWritten(path))) continue;
       volumes.push({
         name,
         isLocal,

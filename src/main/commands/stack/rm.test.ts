@@ -1,0 +1,225 @@
+/** `skein stack rm --volumes`. The test answers for node m1, and node w1 is down. */
+import assert from 'node:assert/strict';
+import { test, type TestContext } from 'node:test';
+import { MOUNTS_PLUGIN } from '../../../shared/model/data/mount-labels.ts';
+import { storedImageReference } from '../../../shared/model/images/stored-images.ts';
+import { VolumeBackupState } from '../../../shared/wire/gen/backups.ts';
+import { ImageRecord } from '../../../shared/wire/gen/images.ts';
+import { BindRecord, ServiceMountsRecord } from '../../../shared/wire/gen/mounts.ts';
+import { Node, Service } from '../../../shared/wire/gen/objects.ts';
+import { MountType, NodeStatusState } from '../../../shared/wire/gen/types.ts';
+import { VolumeMode, VolumeRecord } from '../../../shared/wire/gen/volume_records.ts';
+import type { ReportedVolume } from '../../../shared/wire/gen/volumes.ts';
+import type { Init } from '../../../shared/wire/runtime.ts';
+import { CommandError } from '../../cli/command-error.ts';
+import { FakeTerminal, openControlSocket } from '../../cli/testing/control-socket.ts';
+import { Channel } from '../../cluster/rpc/client.ts';
+import { realEnv } from '../../env.ts';
+import { imageRecords, IMAGES } from '../../workloads/images/stored.ts';
+import { backupStates } from '../../workloads/volumes/backup-state.ts';
+import { bindRecords, serviceMountsRecords } from '../../workloads/volumes/node-data/stored.ts';
+import { updatePolicy, volumeRecords } from '../../workloads/volumes/stored.ts';
+import { ready, run, useCluster } from '../testing/typed.ts';
+
+useCluster();
+
+const [M1, W1] = [
+  { nodeId: 'manager', hostname: 'm1' },
+  { nodeId: 'down', hostname: 'w1' },
+];
+const ANONYMOUS = 'a'.repeat(64);
+const labelsOf = (stack: string) => ({ 'com.docker.stack.namespace': stack });
+
+async function openLab(t: TestContext) {
+  const engine = { plugins: [{ type: MOUNTS_PLUGIN, name: 'previews' }] };
+  const socket = await openControlSocket({
+    nodes: [
+      Node.create({ id: M1.nodeId, status: ready, description: { hostname: 'm1', engine } }),
+      Node.create({
+        id: W1.nodeId,
+        status: { state: NodeStatusState.DOWN },
+        description: { hostname: 'w1' },
+      }),
+    ],
+  });
+  const { store } = socket;
+  const channel = new Channel({ to: 'socket', path: socket.path });
+  const leader = channel.service('NodeVolumes');
+  const disk = new Map<string, Init<ReportedVolume>>();
+  const faults = new Map<string, string>();
+  const stopping = new AbortController();
+  const obeying = (async () => {
+    for await (const { id, name, archive } of leader.WatchOrders({}, { signal: stopping.signal })) {
+      const error = faults.get(name) ?? '';
+      if (error === '') disk.delete(name);
+      const changes = {
+        deleted: ['index.html'],
+        hasWrites: archive?.volume.endsWith('uploads') ?? false,
+      };
+      await leader.CompleteOrder({ id, error, changes });
+    }
+  })();
+  t.after(async () => {
+    stopping.abort();
+    await Promise.allSettled([obeying]);
+    channel[Symbol.dispose]();
+    await socket[Symbol.asyncDispose]();
+  });
+  return {
+    store,
+    faults,
+    onDisk: () => [...disk.keys()].toSorted(),
+    stored: () => store.view((view) => [...view.resources.all()].map(({ id }) => id).toSorted()),
+    rm: (...argv: string[]) => run('stack:rm', argv, new FakeTerminal(), socket),
+    /** Without `record`, each node has its own. */
+    async volume(name: string, stack: string, record?: Init<VolumeRecord>, isLocal = true) {
+      if (record !== undefined) {
+        const value = VolumeRecord.create({ name, source: name, stack, home: M1, ...record });
+        await store.update((tx) => volumeRecords.create(tx, name, value));
+      }
+      if ((record?.home ?? M1) !== M1) return;
+      disk.set(name, { name, stack, isLocal, recordId: record ? name : '' });
+      await leader.Report({ volumes: [...disk.values()] });
+    },
+    service(
+      name: string,
+      stack: string,
+      {
+        own = [],
+        external = [],
+        image = '',
+      }: { own?: string[]; external?: string[]; image?: string },
+    ) {
+      const mounts = [...own, ...external].map((source) => ({
+        type: MountType.VOLUME,
+        source,
+        volumeOptions: { labels: own.includes(source) ? labelsOf(stack) : {} },
+      }));
+      const task = { runtime: { case: 'container', value: { image, mounts } } } as const;
+      const spec = { annotations: { name, labels: labelsOf(stack) }, task };
+      return store.update((tx) => tx.services.create(Service.create({ id: name, spec })));
+    },
+  };
+}
+
+test("[VAPI72] it asks, and leaves nothing of a stack but its backups' records", async (t) => {
+  const lab = await openLab(t);
+  await lab.volume('shop_old_data', 'shop_old', {});
+  await lab.volume('shop_old_cache', 'shop_old');
+  await lab.store.update((tx) => {
+    bindRecords.create(tx, 'old-bind', BindRecord.create({ service: 'shop_old_web' }));
+    const state = VolumeBackupState.create({ name: 'shop_data', targetIds: ['vault'] });
+    backupStates.create(tx, 'backups', state);
+  });
+  await lab.service('shop_old_web', 'shop_old', { own: ['shop_old_data'] });
+  await lab.rm('shop_old');
+  const before = lab.stored();
+
+  await lab.volume('shop_data', 'shop', {});
+  await lab.volume('shop_old_logs', 'shop');
+  await lab.volume(ANONYMOUS, 'shop');
+  await lab.service('shop_web', 'shop', { own: ['shop_data', 'shop_old_logs', 'shop_unused'] });
+  await lab.store.update((tx) => {
+    for (const name of ['shop_data', 'shop_unused', 'stack:shop'])
+      updatePolicy(tx, name, { mode: VolumeMode.PINNED }, realEnv.newId);
+    bindRecords.create(tx, 'bind', BindRecord.create({ service: 'shop_web', isUsed: true }));
+    const changedFiles = [{ key: 'shop:./db', path: '/files/db', nodeId: M1.nodeId }];
+    serviceMountsRecords.create(tx, 'files', ServiceMountsRecord.create({ changedFiles }));
+    backupStates.create(tx, 'never', VolumeBackupState.create({ name: 'shop_old_logs' }));
+  });
+  await assert.rejects(
+    lab.rm('--volumes', 'shop'),
+    /: a{64}, shop_data, shop_old_logs, shop_unused\. Add --yes/,
+  );
+  assert.ok(lab.store.view((view) => view.services.get('shop_web')));
+
+  const { stdout, stderr } = await lab.rm('--volumes', '--yes', 'shop');
+  assert.equal(stdout, 'shop\n');
+  assert.match(stderr, /stays: \/files\/db on node m1/);
+  assert.deepEqual(lab.onDisk(), ['shop_old_cache', 'shop_old_data']);
+  assert.deepEqual(lab.stored(), before);
+});
+
+test('[VAPI72] it deletes the built images that no other stack uses', async (t) => {
+  const lab = await openLab(t);
+  const images = ['shop/web', 'shop/web', 'shop/pushed', 'shop_old/web'].map((name, at) =>
+    ImageRecord.create({ name, digest: `sha256:${String(at).repeat(64)}`, isBuilt: at !== 2 }),
+  );
+  await lab.store.update((tx) => {
+    for (const image of images) IMAGES.create(tx, realEnv.newId(), image);
+  });
+  const [shared = '', own = ''] = images.map((image) =>
+    storedImageReference({ ...image, tag: '' }),
+  );
+  await lab.service('live_web', 'live', { image: shared });
+  await lab.service('shop_web', 'shop', { image: own });
+  const { stderr } = await lab.rm('--volumes', 'shop');
+  assert.match(stderr, /images named shop\/pushed stay.*skein image prune --all/);
+  const digits = lab.store.view(imageRecords).map(({ digest }) => digest.slice(-1));
+  assert.deepEqual(digits.toSorted(), ['0', '2', '3']);
+});
+
+for (const isRemovedFirst of [false, true]) {
+  test(`[VAPI73] data that is not only the stack's stays${isRemovedFirst ? ' after a plain removal' : ''}`, async (t) => {
+    const lab = await openLab(t);
+    for (const name of ['own', 'shared', 'protected', 'dir-site', 'dir-uploads'])
+      await lab.volume(`shop_${name}`, 'shop', {});
+    await lab.volume('shop_given', '', {});
+    await lab.volume('shop_nfs', 'shop', undefined, false);
+    await lab.volume('blog_data', 'blog', {});
+    await lab.service('shop_web', 'shop', {
+      own: ['shop_own', 'shop_shared', 'shop_dir-site', 'shop_dir-uploads', 'blog_data'],
+      external: ['shop_protected', 'shop_given'],
+    });
+    await lab.service('blog_web', 'blog', { external: ['shop_shared'] });
+    if (isRemovedFirst) await lab.rm('shop');
+    const { stderr } = await lab.rm('--volumes', '--yes', 'shop');
+    assert.match(stderr, /set-aside data: shop_own\.\n/);
+    assert.match(stderr, /shop_shared stays: service blog_web uses it/);
+    assert.match(stderr, /shop_dir-uploads on node m1 stays/);
+    await lab.rm('--volumes', '--yes', 'shop');
+    assert.deepEqual(lab.onDisk(), [
+      'blog_data',
+      'shop_dir-uploads',
+      'shop_given',
+      'shop_nfs',
+      'shop_protected',
+      'shop_shared',
+    ]);
+  });
+}
+
+test('[VAPI74] it fails with what is left, and can be repeated', async (t) => {
+  const lab = await openLab(t);
+  await lab.volume('shop_away', 'shop', { home: W1 });
+  await lab.volume('shop_copied', 'shop', { standbys: [{ place: W1, directory: 'copy' }] });
+  await lab.volume('shop_stuck', 'shop', {});
+  await lab.service('shop_web', 'shop', { own: ['shop_away', 'shop_copied', 'shop_stuck'] });
+  lab.faults.set('shop_stuck', 'volume is in use');
+  const left = async (): Promise<string[]> => {
+    const failure = await lab.rm('--volumes', '--yes', 'shop').catch((error: unknown) => error);
+    assert.ok(failure instanceof CommandError && failure.exitCode === 1);
+    return failure.lines.slice(1, -1).map((line) => line.trim());
+  };
+  const away = 'volume shop_away on node w1: the node is down';
+  const copy = 'a copy of volume shop_copied on node w1: the node is down';
+  assert.deepEqual(await left(), [away, 'volume shop_stuck on node m1: volume is in use', copy]);
+  assert.deepEqual(lab.onDisk(), ['shop_stuck']);
+  lab.faults.clear();
+  assert.deepEqual(await left(), [away, copy]);
+  await lab.store.update((tx) => tx.nodes.remove(W1.nodeId));
+  const { stderr } = await lab.rm('--volumes', '--yes', 'shop');
+  assert.match(stderr, /shop_away stays on a host that was removed/);
+  assert.deepEqual([lab.onDisk(), lab.store.view((view) => volumeRecords.all(view))], [[], []]);
+});
+
+test('[VAPI72] under an older leader it changes nothing', async () => {
+  await using old = await openControlSocket({ hasVolumes: false });
+  const spec = { annotations: { name: 'shop_web', labels: labelsOf('shop') } };
+  await old.store.update((tx) => tx.services.create(Service.create({ id: 'web', spec })));
+  await assert.rejects(
+    run('stack:rm', ['--volumes', '-y', 'shop'], new FakeTerminal(), old),
+    /older version/,
+  );
+  assert.ok(old.store.view((view) => view.services.get('web')));
+});
