@@ -39,6 +39,7 @@ import {
   addImageVolume,
   addLostLog,
   addRemovedFile,
+  addRemovedStack,
   recoverLostData,
 } from './state-fixture/data.ts';
 import { assertHasExpected, assertHasSavedTables, expectStored } from './state-fixture/expected.ts';
@@ -387,6 +388,7 @@ async function writeHost(undo: Undo, entry: string): Promise<Written> {
   await addSentFiles(a);
   await addCarriedArchive(a);
   await addRemovedFile(a);
+  await addRemovedStack(a);
   await addImageVolume(a);
   await addServerAndClient(a);
   const joins = [

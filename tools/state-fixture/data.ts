@@ -87,6 +87,23 @@ export async function addRemovedFile(a: StoredHost): Promise<void> {
   await expectStored(a, "a removed service's file");
 }
 
+/** A built image, and what the removal of a service stores about its volume and its directory. `a` must be the only node. */
+export async function addRemovedStack(a: StoredHost): Promise<void> {
+  const deploy = (stack: string, file: object): Promise<string> =>
+    a.sh(
+      `echo '${JSON.stringify(file)}' | skein stack deploy --no-build --resolve-image never -c - ${stack}`,
+    );
+  await deploy('built', {
+    services: { web: { build: '.', image: 'busybox', deploy: { replicas: 0 } } },
+  });
+  const volumes = ['data:/data', `${HOME}/given:/given`];
+  const web = { image: 'busybox', command: ['sleep', '9999'], stop_grace_period: '1s', volumes };
+  for (const data of [{}, { external: true, name: 'given_data' }])
+    await deploy('given', { services: { web }, volumes: { data } });
+  await a.sh('skein stack rm given');
+  await expectStored(a, 'a built image', 'an external volume', "a removed service's directory");
+}
+
 /** The service is stopped, because a fixture has no containers: a running one would lose another log. */
 export async function addLostLog(a: StoredHost): Promise<void> {
   writeProject('sqlite', { 'compose.yaml': SQLITE_STACK });

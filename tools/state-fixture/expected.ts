@@ -7,9 +7,13 @@ import { silentLog } from '../../src/main/log.ts';
 import { MeshFile } from '../../src/main/network/mesh/mesh-file.ts';
 import { loadTaskKey } from '../../src/main/runtime/node/task-key.ts';
 import { alertStates } from '../../src/main/status/alert-records/stored.ts';
+import { IMAGES } from '../../src/main/workloads/images/stored.ts';
 import { backupStates } from '../../src/main/workloads/volumes/backup-state.ts';
 import { anonymousRecords } from '../../src/main/workloads/volumes/node-data/kept-volumes.ts';
-import { serviceMountsRecords } from '../../src/main/workloads/volumes/node-data/stored.ts';
+import {
+  bindRecords,
+  serviceMountsRecords,
+} from '../../src/main/workloads/volumes/node-data/stored.ts';
 import { volumePolicies, volumeRecords } from '../../src/main/workloads/volumes/stored.ts';
 import { unpackArchive } from '../../src/shared/host/file-archive.ts';
 import { archivesOf } from '../../src/shared/model/data/sent-archives.ts';
@@ -89,6 +93,11 @@ const EXPECTED = {
       .among(resources)
       .filter(({ serviceId }) => services.every(({ id }) => id !== serviceId))
       .some(({ changedFiles }) => changedFiles.some(({ key }) => key !== '')),
+  'a built image': ({ resources }) => IMAGES.among(resources).some(({ isBuilt }) => isBuilt),
+  'an external volume': ({ resources }) =>
+    volumeRecords.among(resources).some(({ isExternal }) => isExternal),
+  "a removed service's directory": ({ resources }) =>
+    bindRecords.among(resources).some(({ stack }) => stack !== ''),
   'an expendable stack': ({ resources }) =>
     volumePolicies.among(resources).some(({ coverage }) => coverage?.expendable === true),
   'a detected address': ({ nodes }) =>

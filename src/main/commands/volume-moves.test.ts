@@ -283,6 +283,7 @@ describe('commands for moves and copies', () => {
         name: 'kept',
         directory: 'd',
         round: 0,
+        stack: '',
       });
     });
     const place = { nodeId: 'old', hostname: 'h' };

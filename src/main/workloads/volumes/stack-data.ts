@@ -2,8 +2,6 @@
 import { localVolumesOf } from '../../../shared/model/data/volumes.ts';
 import { declaringStackOf, stackOf } from '../../../shared/stack/labels.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
-import type { VolumeRecord } from '../../../shared/wire/gen/volume_records.ts';
-import type { Stored } from '../../cluster/store/record-kind.ts';
 import type { Transaction } from '../../cluster/store/transaction.ts';
 import type { View } from '../../cluster/store/view.ts';
 import { mountsOf, type ServiceMount, serviceMounts } from './mounts.ts';
@@ -30,69 +28,39 @@ export function noteRemoval(tx: Transaction, service: Service): void {
     bindRecords.update(tx, id, { ...value, stack });
 }
 
-export type StackVolume = {
-  readonly name: string;
-  /** Empty if each node has its own, or no task has used it. */
-  readonly records: readonly Stored<VolumeRecord>[];
-  /** Why it is not the stack's to delete. */
-  readonly keptBecause: string | undefined;
-};
-
 /**
  * The volumes that the stack declares, or that a record or a node's label gives to it. Names decide nothing:
  * `shop_old_data` may be of stack `shop` or of `shop_old`.
- *
- * @param declared what its services declared before they were removed
  */
-export function stackVolumes(
-  view: View,
-  nodes: NodeVolumes,
-  stack: string,
-  declared: readonly string[],
-): StackVolume[] {
-  const mounts = serviceMounts(view);
-  const names = new Set([
-    ...declared,
-    ...[...mounts.values()]
-      .flat()
-      .flatMap(({ name, mount }) => (declaringStackOf(mount) === stack ? name : [])),
+export function volumeNamesOf(view: View, nodes: NodeVolumes, stack: string): Set<string> {
+  const mounts = [...serviceMounts(view).values()].flat();
+  return new Set([
+    ...mounts.flatMap(({ name, mount }) => (declaringStackOf(mount) === stack ? name : [])),
     ...volumeRecords.all(view).flatMap(({ value }) => (value.stack === stack ? value.name : [])),
     ...nodes.namesOfStack(stack),
   ]);
-  return [...names].toSorted().map((name) => {
-    const records = volumeRecords.find(view, name);
-    const keptBecause =
-      whyShared(stack, records, mounts.get(name) ?? []) ?? whyForeign(nodes, stack, name, records);
-    return { name, records, keptBecause };
-  });
 }
 
-function whyShared(
-  stack: string,
-  records: readonly Stored<VolumeRecord>[],
-  mounts: readonly ServiceMount[],
-): string | undefined {
-  const other = mounts.find(({ service }) => stackOf(service) !== stack);
-  if (other !== undefined) return `service ${other.service.spec.annotations.name} uses it`;
-  const external =
-    mounts.length > 0 ? mounts.some(isExternal) : records.some(({ value }) => value.isExternal);
-  return external ? 'it is external' : undefined;
-}
-
-function whyForeign(
+/** Why one of those volumes is not the stack's to delete. */
+export function whyKept(
+  view: View,
   nodes: NodeVolumes,
   stack: string,
   name: string,
-  records: readonly Stored<VolumeRecord>[],
 ): string | undefined {
+  const records = volumeRecords.find(view, name).map(({ value }) => value);
+  const mounts = serviceMounts(view).get(name) ?? [];
+  const other = mounts.find(({ service }) => stackOf(service) !== stack);
+  if (other !== undefined) return `service ${other.service.spec.annotations.name} uses it`;
+  if (mounts.length > 0 ? mounts.some(isExternal) : records.some((record) => record.isExternal))
+    return 'it is external';
   const reported = [...nodes.named(name).values()];
-  if (reported.some(({ isLocal }) => !isLocal))
-    return 'it has a driver or driver options, so its data is not in Docker';
+  if (reported.some(({ isLocal }) => !isLocal)) return 'it has a driver or driver options';
   // An older record names no stack (OWN3).
   const owners =
     records.length > 0
       ? records.map(
-          ({ value }) => value.stack || nodes.volumeOn(value.home?.nodeId ?? '', name)?.stack,
+          (record) => record.stack || nodes.volumeOn(record.home?.nodeId ?? '', name)?.stack,
         )
       : reported.map((volume) => volume.stack);
   return owners.every((owner) => owner === stack) ? undefined : 'the stack did not create it';

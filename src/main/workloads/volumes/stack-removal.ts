@@ -16,6 +16,8 @@ import {
   type RemoveStackDataRequest,
   RemoveStackDataResponse,
 } from '../../../shared/wire/gen/volumes.ts';
+import type { VolumeRecord } from '../../../shared/wire/gen/volume_records.ts';
+import type { Stored } from '../../cluster/store/record-kind.ts';
 import type { View } from '../../cluster/store/view.ts';
 import { removeUnused, unusedImagesOf } from '../images/retention.ts';
 import { backupStates } from './backup-state.ts';
@@ -26,18 +28,15 @@ import { anonymousMounts } from './node-data/kept-volumes.ts';
 import { bindRecords } from './node-data/stored.ts';
 import { emptyArchiveFor, showsOnlySentFiles } from './only-sent-files.ts';
 import { isBusy } from './operations.ts';
-import { type StackVolume, stackVolumes } from './stack-data.ts';
+import { volumeNamesOf, whyKept } from './stack-data.ts';
 import { dropPolicy, dropUnusedStackPolicy } from './stack-policies.ts';
-import { placeOf, volumeDiscards } from './stored.ts';
+import { placeOf, volumeDiscards, volumeRecords } from './stored.ts';
 
 /** For tasks to stop, after their grace period, and for nodes to delete copies. */
 const WAIT_MS = 60_000;
 const POLL_MS = 200;
 
-const keptNotes = (volumes: readonly StackVolume[]): string[] =>
-  volumes.flatMap(({ name, keptBecause }) =>
-    keptBecause === undefined ? [] : `volume ${name} stays: ${keptBecause}`,
-  );
+const keptNote = (name: string, cause: string): string => `volume ${name} stays: ${cause}`;
 
 export async function removeStackData(
   context: DeletionContext,
@@ -47,15 +46,16 @@ export async function removeStackData(
   const stack = required(request.stack, 'the stack name');
   if (!request.dryRun) return await new StackRemoval(context, stack, signal).run(request.volumes);
   return context.store.view((view) => {
-    const all = stackVolumes(view, context.nodes, stack, []);
-    const volumes = all
-      .filter(
-        ({ name, keptBecause }) => keptBecause === undefined && !isDirectoryVolume(stack, name),
-      )
-      .map(({ name }) => name);
+    const volumes: string[] = [];
+    const notes: string[] = [];
+    for (const name of [...volumeNamesOf(view, context.nodes, stack)].toSorted()) {
+      const cause = whyKept(view, context.nodes, stack, name);
+      if (cause !== undefined) notes.push(keptNote(name, cause));
+      else if (!isDirectoryVolume(stack, name)) volumes.push(name);
+    }
     const mounts = anonymousMounts(view);
     const mounted = volumes.flatMap((name) => mounts.get(name) ?? []);
-    return { volumes, anonymousMounts: mounted, notes: keptNotes(all), left: [] };
+    return { volumes, anonymousMounts: mounted, notes, left: [] };
   });
 }
 
@@ -78,20 +78,14 @@ class StackRemoval {
     if (store.head((view) => ofStack(stack, [...view.services.all()])).length > 0)
       throw failedPrecondition(`cannot remove the volumes of stack ${stack}: it has services`);
     await this.#awaitTasks();
-    const names = store
-      .head((view) => stackVolumes(view, nodes, stack, confirmed))
-      .map(({ name }) => name);
-    for (const name of names) {
+    const names = store.head((view) => volumeNamesOf(view, nodes, stack)).union(new Set(confirmed));
+    for (const name of [...names].toSorted()) {
       this.#signal.throwIfAborted();
-      // Another service may have mounted it while earlier volumes were deleted.
-      const volume = store
-        .head((view) => stackVolumes(view, nodes, stack, [name]))
-        .find((each) => each.name === name);
       const isMeant =
         confirmed.includes(name) || ANONYMOUS.test(name) || isDirectoryVolume(stack, name);
-      if (volume?.keptBecause !== undefined) this.#notes.push(...keptNotes([volume]));
-      else if (volume !== undefined && isMeant) await this.#removeVolume(volume);
-      else this.#notes.push(`volume ${name} stays: it was not in the confirmed list`);
+      const cause = store.head((view) => whyKept(view, nodes, stack, name));
+      if (cause === undefined && isMeant) await this.#removeVolume(name);
+      else this.#notes.push(keptNote(name, cause ?? 'it was not in the confirmed list'));
     }
     await this.#removeImages();
     await this.#removeRecords();
@@ -139,7 +133,7 @@ class StackRemoval {
   }
 
   /** The record ID that each node's volume is deleted with. The homes come last, so that a record that stays is true. */
-  #placesOf({ name, records }: StackVolume): ReadonlyMap<string, string> {
+  #placesOf(name: string, records: readonly Stored<VolumeRecord>[]): ReadonlyMap<string, string> {
     const reported = [...this.#context.nodes.named(name)].flatMap(([nodeId, { stack, recordId }]) =>
       stack === this.#stack || records.some(({ id }) => id === recordId)
         ? [[nodeId, recordId] as const]
@@ -168,14 +162,14 @@ class StackRemoval {
       : SentChanges.create();
   }
 
-  async #removeVolume(volume: StackVolume): Promise<void> {
+  async #removeVolume(name: string): Promise<void> {
     const { store } = this.#context;
-    const { name, records } = volume;
+    const records = store.head((view) => volumeRecords.find(view, name));
     const operation = records.find(({ value }) => store.head((view) => isBusy(view, value)))?.value
       .operation;
     if (operation !== undefined)
       return void this.#left.push(`volume ${name}: it is ${operationTitle(operation)}`);
-    for (const [nodeId, recordId] of this.#placesOf(volume)) {
+    for (const [nodeId, recordId] of this.#placesOf(name, records)) {
       const node = store.view((view) => view.nodes.get(nodeId));
       if (node === undefined) {
         this.#notes.push(

@@ -10,7 +10,7 @@ import {
   NODE_LABEL_PREFIX,
   parseConstraints,
 } from '../../model/placement/constraints.ts';
-import { hasFullDisk } from '../../model/nodes/disk-space.ts';
+import { FREE_SPACE_ADVICE, hasFullDisk } from '../../model/nodes/disk-space.ts';
 import { engineOutageOf } from '../../model/nodes/engine-outage.ts';
 import { ARCHIVES_CONSTRAINT } from '../../model/data/sent-archives.ts';
 import { HOST_ACCESS_CONSTRAINT } from '../../model/tasks/host-access.ts';
@@ -170,7 +170,7 @@ function referenceTo(node: Node, all: readonly Node[]): string {
 
 function fullDisks(nodes: readonly Node[]): PlacementCause | undefined {
   if (!nodes.every((node) => hasFullDisk(pluginsOf(node)))) return undefined;
-  const detail = `free disk space on ${nodeNames(nodes)}`;
+  const detail = `on ${nodeNames(nodes)}, ${FREE_SPACE_ADVICE}`;
   return { code: 'no-suitable-node', detail, command: skeinCommand('top', '--nodes') };
 }
 

@@ -1,5 +1,5 @@
 /** Stores the transitions of records. */
-import { VolumeDiscard, type VolumeRecord } from '../../../../shared/wire/gen/volume_records.ts';
+import { VolumeDiscard } from '../../../../shared/wire/gen/volume_records.ts';
 import type { Stored } from '../../../cluster/store/record-kind.ts';
 import type { Transaction } from '../../../cluster/store/transaction.ts';
 import { volumeDiscards, volumeRecords } from '../stored.ts';
