@@ -1,4 +1,4 @@
-/** `skein stack rm --volumes`. The test answers for node m1, and node w1 is down. */
+/** `skein stack rm --volumes`. The test answers for node m1. */
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { MOUNTS_PLUGIN } from '../../../shared/model/data/mount-labels.ts';
@@ -33,14 +33,7 @@ const labelsOf = (stack: string) => ({ 'com.docker.stack.namespace': stack });
 async function openLab(t: TestContext) {
   const engine = { plugins: [{ type: MOUNTS_PLUGIN, name: 'previews' }] };
   const socket = await openControlSocket({
-    nodes: [
-      Node.create({ id: M1.nodeId, status: ready, description: { hostname: 'm1', engine } }),
-      Node.create({
-        id: W1.nodeId,
-        status: { state: NodeStatusState.DOWN },
-        description: { hostname: 'w1' },
-      }),
-    ],
+    nodes: [Node.create({ id: M1.nodeId, status: ready, description: { hostname: 'm1', engine } })],
   });
   const { store } = socket;
   const channel = new Channel({ to: 'socket', path: socket.path });
@@ -191,6 +184,9 @@ for (const isRemovedFirst of [false, true]) {
 
 test('[VAPI74] it fails with what is left, and can be repeated', async (t) => {
   const lab = await openLab(t);
+  const down = { status: { state: NodeStatusState.DOWN }, description: { hostname: 'w1' } };
+  await lab.store.update((tx) => tx.nodes.create(Node.create({ id: W1.nodeId, ...down })));
+  await assert.rejects(lab.rm('--volumes', '--yes', 'shop'), /any volumes on node w1/);
   await lab.volume('shop_away', 'shop', { home: W1 });
   await lab.volume('shop_copied', 'shop', { standbys: [{ place: W1, directory: 'copy' }] });
   await lab.volume('shop_stuck', 'shop', {});

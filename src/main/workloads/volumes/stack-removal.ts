@@ -90,13 +90,18 @@ class StackRemoval {
     await this.#removeImages();
     await this.#removeRecords();
     await this.#awaitCopies();
-    const silent = store
+    const unreported = store
       .view((view) => [...view.nodes.all()])
-      .filter((node) => (isEngineNode(node) || !isUp(node)) && !nodes.hasReported(node.id));
-    if (silent.length > 0)
+      .filter((node) => !nodes.hasReported(node.id));
+    const engines = unreported.filter(isEngineNode);
+    if (engines.length > 0)
       this.#notes.push(
-        `cannot check ${nodeNames(silent)} for volumes of which each node has its own`,
+        `cannot check ${nodeNames(engines)} for volumes of which each node has its own`,
       );
+    const down = unreported.filter((node) => !isEngineNode(node) && !isUp(node));
+    if (this.#left.length === 0)
+      for (const node of down)
+        this.#left.push(`any volumes on node ${placeOf(node).hostname}: the node is down`);
     return RemoveStackDataResponse.create({ notes: this.#notes, left: this.#left });
   }
 
