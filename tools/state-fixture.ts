@@ -193,6 +193,7 @@ async function addSettings(a: StoredHost, undo: Undo): Promise<string> {
     echo password | skein registry login registry.example.com -u ana --password-stdin
     echo http://127.0.0.1:9/hook | skein alert add team --url-file - --after 1s --only node-down
     skein console --print
+    skein token create brief --role viewer --expires 1s -q
     tar -cf - payload | docker -H unix://${a.engine.socketPath} import - note:1
     skein image push note:1
     ${readImage('note')}`);

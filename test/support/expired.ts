@@ -21,7 +21,18 @@ export function rootOf({ manager }: Node): RootCa {
  * Puts a certificate for the same key in place that ended two minutes ago: after the root of a test began.
  * The node must not run.
  */
-export async function expire(stateDir: string, root: RootCa): Promise<void> {
+export const expire = (stateDir: string, root: RootCa): Promise<void> =>
+  reissue(stateDir, root, { nowMs: Date.now() - HOUR_MS - 2 * MINUTE_MS, expiryMs: HOUR_MS });
+
+/** Like `expire`, but the certificate is from a clock that was 100 days ahead. */
+export const postdate = (stateDir: string, root: RootCa): Promise<void> =>
+  reissue(stateDir, root, { nowMs: Date.now() + 2400 * HOUR_MS, expiryMs: 2160 * HOUR_MS });
+
+async function reissue(
+  stateDir: string,
+  root: RootCa,
+  time: Parameters<RootCa['issue']>[2],
+): Promise<void> {
   const keys = new KeyFiles(join(stateDir, 'certificates'));
   const stored = await keys.load();
   const [leaf] = parseCertificates(stored?.certificatePem ?? '');
@@ -30,6 +41,5 @@ export async function expire(stateDir: string, root: RootCa): Promise<void> {
     (field) => subjectField(leaf, field)[0],
   );
   const name = { nodeId, organization, role: unit === Role.MANAGER ? Role.MANAGER : Role.WORKER };
-  const time = { nowMs: Date.now() - HOUR_MS - 2 * MINUTE_MS, expiryMs: HOUR_MS };
   await keys.save(root.issue(certificateRequest(stored.keyPem), name, time), stored.keyPem);
 }

@@ -12,6 +12,12 @@ export function millisOf(time: Timestamp | undefined): number {
   return time === undefined ? 0 : time.seconds * 1000 + time.nanos / 1_000_000;
 }
 
+/** Leaders whose clocks differ by less than this honor each other's times, so that nothing runs twice. */
+export const CLOCKS_DIFFER_MS = 3 * 3_600_000;
+
+/** Whether the stored time of a past event shows that a clock was ahead then, or is behind now. */
+export const isInFuture = (atMs: number, nowMs: number): boolean => atMs > nowMs + CLOCKS_DIFFER_MS;
+
 /** The wire form of a span given in milliseconds, which may be negative. */
 export function durationOf(ms: number): Duration {
   const seconds = Math.trunc(ms / 1000);

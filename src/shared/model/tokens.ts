@@ -1,5 +1,6 @@
 /** The roles and permissions of API tokens. */
 import type { ApiToken } from '../wire/gen/tokens.ts';
+import { isInFuture, millisOf } from './time.ts';
 
 export const TOKEN_ROLES = ['viewer', 'operator', 'deployer', 'admin'] as const;
 export const TOKEN_PERMISSIONS = ['logs', 'exec'] as const;
@@ -25,6 +26,12 @@ export function grants({ role, allow }: Pick<ApiToken, 'role' | 'allow'>, access
   if (granted === undefined) return false;
   const isPermission = TOKEN_PERMISSIONS.some((name) => name === access);
   return granted.includes(access) || (isPermission && allow.includes(access));
+}
+
+/** A token that was created by a clock that was ahead would outlast its lifetime, so it counts as expired. */
+export function isExpired({ createdAt, expiresAt, hasExpired }: ApiToken, nowMs: number): boolean {
+  if (expiresAt === undefined) return false;
+  return hasExpired || millisOf(expiresAt) <= nowMs || isInFuture(millisOf(createdAt), nowMs);
 }
 
 /** Tokens are stored as internal secrets with this prefix in their name. */

@@ -95,7 +95,7 @@ export class SimulatedLeader {
   constructor(host: Host) {
     const { name, world, store, clock } = (this.#host = host);
     this.store = store;
-    this.#env = world.env(() => clock().nowMs());
+    this.#env = { ...world.env(() => clock().nowMs()), wallMs: () => clock().wallMs() };
     this.#log = logOf(world);
     this.#served = new TermStore(store);
     this.#served.end();

@@ -246,6 +246,26 @@ test('[LEASE7] max_loss counts up to the silence, not up to the failover', async
   await lab.failedOver();
 });
 
+for (const days of [30, -365]) {
+  test(`[VMOV99] [LEASE7] after the leader's clock was off by ${days} days, copies keep their rate and a failover works`, async () => {
+    const { lab } = await armed({ maxLoss: 30 });
+    const { cluster } = lab;
+    for (const errorMs of [days * 86_400_000, 0]) {
+      cluster.stage.setClock(errorMs);
+      await cluster.pass(90);
+    }
+    const times = new Set<number>();
+    for (let second = 0; second < 200; second += 1) {
+      await cluster.pass(1);
+      times.add(millisOf(cluster.record().standbys[0]?.capturedAt));
+    }
+    assert.ok(times.size >= 9 && times.size <= 11, `${times.size} copies`);
+    await lab.ready();
+    lab.kill();
+    await lab.failedOver();
+  });
+}
+
 test('[LEASE7] the volume waits while most nodes are held, after a drain that left it, and without a task', async () => {
   const held = await armed();
   const standby = held.cluster.record().lease?.standbys[0]?.nodeId;

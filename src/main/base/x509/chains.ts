@@ -66,6 +66,12 @@ export function validity(certificate: X509Certificate): {
   };
 }
 
+/** `nowMs` if the certificate is valid then, or else the nearer end of its validity period. */
+export function nearestValidMs(certificate: X509Certificate, nowMs: number): number {
+  const { notBeforeMs, notAfterMs } = validity(certificate);
+  return Math.min(Math.max(nowMs, notBeforeMs), notAfterMs);
+}
+
 /** The values of one field of a subject, e.g. `OU`. */
 export function subjectField(certificate: X509Certificate, field: string): readonly string[] {
   return certificate.subject

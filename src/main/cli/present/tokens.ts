@@ -1,4 +1,5 @@
 /** API tokens in tables and as JSON. */
+import { isExpired } from '../../../shared/model/tokens.ts';
 import { skeinCommand } from '../../../shared/client/diagnosis/diagnosis.ts';
 import { millisOf } from '../../../shared/model/time.ts';
 import { type Json, timeText } from '../../../shared/spec/message-json.ts';
@@ -18,10 +19,9 @@ export const tokenJson = (token: ApiToken): Readonly<Record<string, Json>> => ({
   expiresAt: token.expiresAt === undefined ? null : timeText(token.expiresAt),
 });
 
-function expiryText({ expiresAt }: ApiToken, nowMs: number): string {
-  if (expiresAt === undefined) return 'never';
-  const leftMs = millisOf(expiresAt) - nowMs;
-  return leftMs > 0 ? `in ${daysText(leftMs)}` : 'expired';
+function expiryText(token: ApiToken, nowMs: number): string {
+  if (token.expiresAt === undefined) return 'never';
+  return isExpired(token, nowMs) ? 'expired' : `in ${daysText(millisOf(token.expiresAt) - nowMs)}`;
 }
 
 export const tokenColumns = (nowMs: number): readonly Column<ApiToken>[] => [
@@ -40,7 +40,7 @@ export function validTokensText(
   context?: string,
 ): string {
   const valid = tokens
-    .filter(({ expiresAt }) => expiresAt === undefined || millisOf(expiresAt) > nowMs)
+    .filter((token) => !isExpired(token, nowMs))
     .toSorted((a, b) => (a.name < b.name ? -1 : 1));
   if (valid.length === 0) return '';
   const key: Column<ApiToken> = { title: 'SSH KEY', cell: ({ sshKey }) => sshKey };

@@ -2,6 +2,10 @@
 import assert from 'node:assert/strict';
 import { X509Certificate } from 'node:crypto';
 import { afterEach, beforeEach, describe, test } from 'node:test';
+import { NodeSpecAvailability } from '../../../shared/wire/gen/specs.ts';
+import { Channel } from '../rpc/client.ts';
+import { joinApproach, requestCertificate } from './join.ts';
+import { certificateRequest } from '../../base/x509/certificates.ts';
 import { Cluster, Node } from '../../../shared/wire/gen/objects.ts';
 import { NodeRole } from '../../../shared/wire/gen/types.ts';
 import { realEnv } from '../../env.ts';
@@ -217,7 +221,48 @@ describe('a renewer', () => {
     assert.notEqual((await renewed()).keyPem, identity.keyPem);
   });
 
-  test('replaces a certificate that is not valid yet', async () => {
+  /** Makes it the last certificate that the cluster has issued to the node. */
+  const record = ({ certificatePem }: Credentials): Promise<void> =>
+    memory.store.update((tx) => {
+      const node = tx.nodes.get('node1') ?? assert.fail();
+      const certificate = { ...node.certificate, certificate: Buffer.from(certificatePem) };
+      tx.nodes.update({ ...node, certificate });
+    });
+
+  test("[NODE90] without a token, only the key of a worker's last certificate is certified, and only until that expires", async () => {
+    const ask = ({ keyPem }: Credentials) =>
+      requestCertificate({
+        approach: joinApproach(address, manager.rootPem),
+        returning: { nodeId: 'node1', keyPem },
+        token: '',
+        availability: NodeSpecAvailability.ACTIVE,
+        log: silentLog,
+        signal: new AbortController().signal,
+      });
+    const refusal = /A valid join token is necessary/;
+    const own = security.credentials;
+    await record(own);
+    await assert.rejects(ask(await cluster.member('node1', Role.WORKER)), refusal);
+    await setRole(NodeRole.MANAGER);
+    await assert.rejects(ask(own), refusal);
+    await setRole(NodeRole.WORKER);
+    await ask(own);
+
+    const stored = (): Node | undefined => memory.store.view((view) => view.nodes.get('node1'));
+    const before = stored();
+    using channel = new Channel(joinApproach(address, manager.rootPem)(1));
+    await channel.service('NodeCA').IssueNodeCertificate({ csr: requested() ?? assert.fail() });
+    assert.equal(stored(), before, 'a replayed request changes nothing');
+
+    const name = { nodeId: 'node1', organization: id, role: Role.WORKER };
+    const time = { nowMs: Date.now() - 7_200_000, expiryMs: 3_600_000 };
+    const certificatePem = cluster.root.issue(certificateRequest(own.keyPem), name, time);
+    await record({ ...own, certificatePem });
+    await assert.rejects(ask(own), refusal);
+  });
+
+  test('[NODE89] replaces a certificate that is not valid yet', async () => {
+    await record(security.credentials);
     const before = { ...security.identity, notBeforeMs: Date.now() + 86_400_000 };
     security = new SecurityContext(before, noStore);
     const { credentials: identity } = before;

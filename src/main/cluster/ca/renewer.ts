@@ -10,7 +10,7 @@ import { Role } from '../rpc/authorise.ts';
 import type { ChannelTarget } from '../rpc/client.ts';
 import { CertificateError } from '../../base/x509/certificates.ts';
 import { RENEWAL_LIMITS, renewalDelayMs, renewalRetryMs } from './core/renewal.ts';
-import { requestCertificate } from './join.ts';
+import { joinApproach, requestCertificate } from './join.ts';
 import type { Headers } from './encrypted-headers.ts';
 import { type NodeIdentity, readIdentity, type SecurityContext } from './security-context.ts';
 
@@ -39,8 +39,8 @@ const PAUSES: Pauses = { forcedDelayMs: RENEWAL_LIMITS.forcedDelayMs, backoffMs:
 
 /** Longer waits are split, because timers overflow at 2^31 ms. */
 const WAIT_PIECE_MS = 86_400_000;
-/** How soon a certificate is replaced that is not valid yet, because the clock was set back. */
-const CLOCK_CHECK_MS = 60_000;
+/** How soon a certificate is replaced that is not valid any more, because the clock was set. */
+const CLOCK_CHECK_MS = 5000;
 
 export class Renewer {
   readonly #options: RenewerOptions;
@@ -79,8 +79,8 @@ export class Renewer {
   async #run(): Promise<void> {
     let failures = 0;
     while (!this.#stopping.signal.aborted) {
-      // If this manager becomes the leader, no other node can renew before it has.
-      if (this.#isExpiredManager) failures = Math.min(failures, 1);
+      // The node is cut off meanwhile. If it becomes the leader, no other node can renew before it has.
+      if (this.#isReturning) failures = Math.min(failures, 1);
       if (failures > 0) await this.#wait(this.#pauses.backoffMs(failures));
       else if (this.#forced === undefined) await this.#untilDue();
       if (this.#stopping.signal.aborted) return;
@@ -94,11 +94,11 @@ export class Renewer {
   async #untilDue(): Promise<void> {
     const { security, env } = this.#options;
     const dueMs = env.nowMs() + renewalDelayMs(security.identity, env);
-    // A jump ahead is noticed only once a day: renewing at once would get a certificate from the future.
+    // A jump ahead within the validity period is noticed only once a day, so a brief one causes no renewal.
     let leftMs = 0;
     while (this.#forced === undefined && !this.#stopping.signal.aborted) {
       if (leftMs <= 0) leftMs = Math.min(dueMs - env.nowMs(), WAIT_PIECE_MS);
-      if (leftMs <= 0 || env.nowMs() < security.identity.notBeforeMs) return;
+      if (leftMs <= 0 || this.#isReturning) return;
       await this.#wait(Math.min(leftMs, CLOCK_CHECK_MS));
       leftMs -= CLOCK_CHECK_MS;
     }
@@ -130,22 +130,29 @@ export class Renewer {
     return { signal: this.#stopping.signal };
   }
 
-  get #isExpiredManager(): boolean {
-    const { role, notAfterMs } = this.#options.security.identity;
-    return role === Role.MANAGER && notAfterMs < this.#options.env.nowMs();
+  /** Whether the certificate is not valid now, and can be replaced without a join token. */
+  get #isReturning(): boolean {
+    const { role, notBeforeMs, notAfterMs } = this.#options.security.identity;
+    const nowMs = this.#options.env.nowMs();
+    return nowMs < notBeforeMs || (role === Role.MANAGER && notAfterMs < nowMs);
   }
 
   async #renew(role: Role | undefined): Promise<void> {
     const { security, approach, headers, env, log } = this.#options;
     const before = security.identity;
-    // The others accept an expired certificate only for the key that they have certified last (NODE21).
-    // With a new key, a lost response would lock this manager out.
-    const returning = this.#isExpiredManager
+    // The others accept a returning node only with the key that they have certified last (NODE21).
+    // With a new key, a lost response would lock this node out.
+    const returning = this.#isReturning
       ? { nodeId: before.nodeId, keyPem: before.credentials.keyPem }
       : undefined;
     const issued = await requestCertificate({
       returning,
-      approach: (attempt) => approach(attempt, security.identity),
+      approach: (attempt) => {
+        const target = approach(attempt, security.identity);
+        // Managers refuse a worker's invalid certificate, so it proves only its key.
+        const isAnonymous = returning && before.role === Role.WORKER && target.to === 'manager';
+        return isAnonymous ? joinApproach(target.address, target.rootPem)(attempt) : target;
+      },
       token: '',
       availability: NodeSpecAvailability.ACTIVE,
       pauseMs: 0,

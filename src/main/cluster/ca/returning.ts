@@ -8,6 +8,7 @@ import { NodeRole } from '../../../shared/wire/gen/types.ts';
 import { Role } from '../rpc/authorise.ts';
 import { CertificateError, parseRequest } from '../../base/x509/certificates.ts';
 import { parseCertificates, subjectField } from '../../base/x509/chains.ts';
+import { lifeOf } from './expiry.ts';
 
 const textOf = (bytes: Uint8Array): string => Buffer.from(bytes).toString();
 
@@ -18,7 +19,7 @@ function keyOf({ certificate: { certificate, csr } }: Node): KeyObject | undefin
 }
 
 /**
- * Whether an expired certificate is a manager's latest. It is accepted until replaced, because
+ * Whether a certificate is a manager's latest. It is accepted at any date until replaced, because
  * managers that were all down need a quorum before any can renew. This exposes nothing: the disk
  * with its key also has the raft log, which contains the managers' join token.
  */
@@ -31,6 +32,13 @@ export function isManagersLast(
     node?.role === NodeRole.MANAGER && subjectField(leaf, 'OU').includes(Role.MANAGER);
   return areManagers && keyOf(node)?.equals(leaf.publicKey) === true;
 }
+
+/**
+ * Whether a worker may renew with its key alone. It cannot present a certificate that is not valid yet,
+ * and the key of one that has not expired gives it no more than that certificate does.
+ */
+export const needsNoToken = ({ role, certificate }: Node, nowMs: number): boolean =>
+  role === NodeRole.WORKER && nowMs <= (lifeOf(certificate.certificate)?.to ?? -Infinity);
 
 /** The known node that `csr` is from, if any. The signer refuses an invalid request later. */
 export function returningNode(

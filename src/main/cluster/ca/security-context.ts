@@ -6,6 +6,7 @@ import { CertificateError } from '../../base/x509/certificates.ts';
 import {
   checkKeyMatches,
   issuerInfo,
+  nearestValidMs,
   parseCertificates,
   subjectField,
   validity,
@@ -147,11 +148,16 @@ export class ExpiredError extends CertificateError {
   }
 }
 
+/** A clock before this time is certainly wrong, unless the root CA was created with a wrong one. */
+export const rootStartMs = (rootPem: string): number =>
+  Math.min(...parseCertificates(rootPem).map((root) => validity(root).notBeforeMs));
+
 /**
  * Loads the identity from `store`; `undefined` if this node has none yet.
  *
  * A manager starts even with an expired certificate, and renews it over its own control socket,
- * which needs none. (SwarmKit refuses to start.)
+ * which needs none. (SwarmKit refuses to start.) Any node starts with one that is not valid yet,
+ * unless the clock is also before the start of the root CA.
  *
  * @throws LockedError; ExpiredError on a worker; CertificateError if the files are corrupt or do
  * not match.
@@ -165,8 +171,7 @@ export async function loadSecurityContext(
   if (rootPem === undefined || stored === undefined) return undefined;
   const { certificatePem, keyPem } = stored;
   const [leaf] = parseCertificates(certificatePem);
-  const { notAfterMs } = leaf === undefined ? { notAfterMs: nowMs } : validity(leaf);
-  const atMs = Math.min(nowMs, notAfterMs);
+  const atMs = leaf && rootStartMs(rootPem) <= nowMs ? nearestValidMs(leaf, nowMs) : nowMs;
   const identity = readIdentity({ certificatePem, keyPem, rootPem }, atMs);
   if (atMs < nowMs && identity.role !== Role.MANAGER) throw new ExpiredError(identity, nowMs);
   return new SecurityContext(identity, store);

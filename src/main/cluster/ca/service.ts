@@ -18,7 +18,7 @@ import { Code, RpcError } from '../../../shared/rpc/errors.ts';
 import { type Handlers, implement, type Implementation } from '../rpc/service.ts';
 import { type Commit, StoreError } from '../store/transaction.ts';
 import { isCreatedBy, isSettled, joiningNode, renewing, roleOfToken } from './core/issuance.ts';
-import { returningNode } from './returning.ts';
+import { needsNoToken, returningNode } from './returning.ts';
 import type { CaStore, CaTransaction } from './store.ts';
 import { sameToken } from './tokens.ts';
 
@@ -120,11 +120,16 @@ export class CertificateAuthority {
 
   async #admit(request: IssueNodeCertificateRequest): Promise<string> {
     const { store, env, log } = this.#options;
+    const known = returningNode(request.csr, (id) => store.view((view) => view.nodes.get(id)));
+    if (request.token === '' && known !== undefined && needsNoToken(known, env.nowMs())) {
+      // Anyone can read the last request, so repeating it must change nothing.
+      const isRepeated = Buffer.compare(known.certificate.csr, request.csr) === 0;
+      return isRepeated ? known.id : await this.#renew(known.id, request.csr);
+    }
     const role = roleOfToken(request.token, this.#cluster(), sameToken);
     if (role === undefined) {
       throw invalid('A valid join token is necessary to join this cluster');
     }
-    const known = returningNode(request.csr, (id) => store.view((view) => view.nodes.get(id)));
     // A worker token must never yield a manager's certificate.
     if (known !== undefined && (role === NodeRole.MANAGER || known.role === role)) {
       log.info({ node: known.id }, 'a node with an expired certificate is rejoining');

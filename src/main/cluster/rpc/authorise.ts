@@ -61,8 +61,8 @@ export type Records = {
    * rotation has none from the new root.
    */
   readonly isOnRecord?: ((leaf: X509Certificate) => boolean) | undefined;
-  /** Whether to accept the certificate although it has expired. */
-  readonly mayBeExpired?: ((leaf: X509Certificate) => boolean) | undefined;
+  /** Whether to accept the certificate although it has expired or is not valid yet. */
+  readonly ignoresDates?: ((leaf: X509Certificate) => boolean) | undefined;
 };
 
 export type Policy = Records & {

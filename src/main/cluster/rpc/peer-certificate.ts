@@ -9,7 +9,7 @@ import type { X509Certificate } from 'node:crypto';
 import { isIP } from 'node:net';
 import type { TLSSocket } from 'node:tls';
 import { CertificateError } from '../../base/x509/certificates.ts';
-import { CHAIN_LENGTH_MAX, verifyChain } from '../../base/x509/chains.ts';
+import { CHAIN_LENGTH_MAX, nearestValidMs, verifyChain } from '../../base/x509/chains.ts';
 import { checkHolder, Purpose } from '../../base/x509/uses.ts';
 import type { Records } from './authorise.ts';
 
@@ -28,12 +28,13 @@ function verify(
   leaf: X509Certificate,
   roots: readonly X509Certificate[],
   purpose: Purpose,
-  { mayBeExpired }: Records,
+  { ignoresDates }: Records,
 ): X509Certificate {
-  const endMs = leaf.validToDate.getTime();
-  const isLate = endMs < Date.now() && mayBeExpired?.(leaf) === true;
+  const nowMs = Date.now();
+  const validMs = nearestValidMs(leaf, nowMs);
+  const atMs = validMs !== nowMs && ignoresDates?.(leaf) === true ? validMs : nowMs;
   try {
-    verifyChain(shown(leaf), roots, isLate ? endMs : Date.now(), purpose);
+    verifyChain(shown(leaf), roots, atMs, purpose);
     return leaf;
   } catch (error) {
     if (error instanceof CertificateError) throw error;

@@ -1,4 +1,5 @@
 /** The cluster object: get, list, update its spec, rotate tokens and keys (CTL50 to CTL57). */
+import { hostMs } from '../../../shared/kit/env.ts';
 import { clusterProblems } from '../../../shared/model/checks/cluster-checks.ts';
 import { UNLOCK_KEY_BYTES } from '../../../shared/model/unlock-key.ts';
 import type {
@@ -55,7 +56,7 @@ async function update(context: ControlContext, request: UpdateClusterRequest): P
   const seen = get(context, request);
   // Prepared first, because a transaction cannot wait. The version check detects a race.
   const isNewest = seen.meta.version.index === version.index;
-  const around = { nowMs: env.nowMs, authorities };
+  const around = { nowMs: () => hostMs(env), authorities };
   const next = isNewest ? await wantedRoot(seen, caConfig, around) : undefined;
   return store.update((tx) => {
     const stored = found(tx.clusters.get(id), 'cluster', id);
@@ -78,7 +79,7 @@ async function update(context: ControlContext, request: UpdateClusterRequest): P
         isLocked: spec.encryptionConfig.autoLockManagers,
         rotate: request.rotation.managerUnlockKey,
       }),
-      blacklistedCertificates: stillRevoked(stored, env.nowMs()),
+      blacklistedCertificates: stillRevoked(stored, hostMs(env)),
     });
     return found(tx.clusters.get(id), 'cluster', id);
   });

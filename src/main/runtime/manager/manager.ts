@@ -149,7 +149,7 @@ export class Manager {
     this.#running = new Components(options.log);
     const { log, security } = options;
     const clock = new LeaderClock(options.env.nowMs);
-    const env = (this.#env = { ...options.env, nowMs: clock.nowMs });
+    const env = (this.#env = { ...options.env, nowMs: clock.nowMs, wallMs: options.env.nowMs });
     this.#relay = new LeaderRelay({
       leader: (needs) => this.#leader(needs),
       credentials: () => security.credentials,
@@ -240,7 +240,7 @@ export class Manager {
       tickMs: options.tickMs,
       settings: { preVote: true, ...options.raft },
       credentials: () => security.credentials,
-      records: { mayBeExpired: this.#mayBeExpired },
+      records: { ignoresDates: this.#ignoresDates },
       address: () => this.#advertised,
       snapshotEvery: () => this.#snapshotEvery(),
       onLeadership: (leads) => {
@@ -298,7 +298,7 @@ export class Manager {
     const tokens = await import('../tokens/gate.ts');
     return new tokens.TokenGate({
       store: this.store,
-      nowMs: this.#env.nowMs,
+      nowMs: this.#options.env.nowMs,
       confirmRead: (signal) => this.#relay.confirmRead(signal),
       next: (call) => this.call(call),
     });
@@ -491,7 +491,7 @@ export class Manager {
     this.#options.onLeave();
   }
 
-  readonly #mayBeExpired = (leaf: X509Certificate): boolean =>
+  readonly #ignoresDates = (leaf: X509Certificate): boolean =>
     this.store.view((view) => isManagersLast(leaf, view.nodes));
 
   #policy(): Policy {
@@ -501,7 +501,7 @@ export class Manager {
       isRemoved: (nodeId) => this.#isRemoved(nodeId),
       isWorker: (nodeId) => this.#isWorker(nodeId),
       isOnRecord: (leaf) => this.store.view((view) => isOnRecord(leaf, view.nodes)),
-      mayBeExpired: this.#mayBeExpired,
+      ignoresDates: this.#ignoresDates,
     };
   }
 

@@ -6,14 +6,14 @@ const POLL_MS = 1000;
 
 const iso = (ms: number): string => new Date(ms).toISOString();
 
-/** The node's certificate is intact, but its validity starts after the time on this host's clock. */
+/** The node's certificates are intact, but the validity of its CA starts after the time on this host's clock. */
 export class ClockBehindError extends Error {
   override readonly name = 'ClockBehindError';
   readonly validFromMs: number;
 
   constructor(nowMs: number, validFromMs: number) {
     super(
-      `this host's clock reads ${iso(nowMs)}, but the node certificate is valid only from ${iso(validFromMs)}`,
+      `this host's clock reads ${iso(nowMs)}, but the cluster's CA is valid only from ${iso(validFromMs)}`,
     );
     this.validFromMs = validFromMs;
   }
@@ -25,7 +25,7 @@ export type ClockWait = {
   readonly signal: AbortSignal;
 };
 
-/** Resolves when the clock has reached the certificate's start. @throws the signal's reason */
+/** Resolves when the clock has reached the CA's start. @throws the signal's reason */
 export async function waitForClock(
   { message, validFromMs }: ClockBehindError,
   { nowMs, log, signal }: ClockWait,

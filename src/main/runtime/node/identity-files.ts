@@ -18,6 +18,7 @@ import { RootCa } from '../../cluster/ca/root.ts';
 import {
   ExpiredError,
   loadSecurityContext,
+  rootStartMs,
   type SecurityContext,
 } from '../../cluster/ca/security-context.ts';
 import { DamagedFileError } from '../../base/kit/damaged-file.ts';
@@ -85,14 +86,16 @@ export async function loadIdentity(
   }
 }
 
-/** The start of the identity's validity, if that is after `nowMs` and the files are intact. */
+/** When the node can start, if that is after `nowMs` and the files are intact. */
 async function laterStart(keys: KeyStore, nowMs: number): Promise<number | undefined> {
   try {
-    const pems = [(await keys.load())?.certificatePem, await keys.loadRoot()];
+    const rootPem = (await keys.loadRoot()) ?? '';
+    const pems = [(await keys.load())?.certificatePem, rootPem];
     const certificates = pems.flatMap((pem = '') => parseCertificates(pem));
     const startMs = Math.max(...certificates.map((one) => validity(one).notBeforeMs));
     const isIntact = startMs > nowMs && (await loadSecurityContext(keys, startMs)) !== undefined;
-    return isIntact ? startMs : undefined;
+    if (!isIntact) return undefined;
+    return rootStartMs(rootPem) > nowMs ? rootStartMs(rootPem) : startMs;
   } catch {
     return undefined; // The caller reports the damage.
   }

@@ -108,7 +108,7 @@ test('[NODE44] a manager does not start on an address that its host has lost', a
 });
 
 longTest(
-  '[NODE32] a node whose clock is behind its certificate waits for the clock, or until it is stopped',
+  '[NODE32] a node whose clock is before the start of its CA waits for the clock, or until it is stopped',
   async (t) => {
     const { cluster, manager, log, logged } = await setUp(t);
     await cluster.stop('manager');

@@ -5,12 +5,13 @@ import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { expire, rootOf } from '../../../../test/support/expired.ts';
+import { expire, postdate, rootOf } from '../../../../test/support/expired.ts';
 import { longTest } from '../../../../test/support/long.ts';
 import { Nodes, STEADY_LEADER, TIMEOUT_MS } from '../../../../test/support/nodes.ts';
 import { freePort } from '../../../../test/support/cluster.ts';
 import { until } from '../../../../test/support/until.ts';
 import { NodeRole } from '../../../shared/wire/gen/types.ts';
+import { nearestValidMs } from '../../base/x509/chains.ts';
 import { KeyFiles } from '../../cluster/ca/key-files.ts';
 import { ExpiredError } from '../../cluster/ca/security-context.ts';
 
@@ -40,16 +41,17 @@ async function managersOf(t: TestContext, names: readonly string[]) {
   return {
     cluster,
     /** All of them, until their certificates have expired; resolves when they have others. */
-    sleep: async (sleepers: readonly string[]): Promise<void> => {
+    sleep: async (sleepers: readonly string[], age = expire): Promise<void> => {
       for (const name of sleepers) await cluster.stop(name);
-      for (const name of sleepers) await expire(cluster.stateDir(name), root);
+      for (const name of sleepers) await age(cluster.stateDir(name), root);
       const expired = await Promise.all(sleepers.map(leafOf));
       await Promise.all(sleepers.map((name) => cluster.start(name, undefined, ports.get(name))));
       for (const name of sleepers) {
         await until(`${name} has another certificate and key`, TIMEOUT_MS, async () => {
           const leaf = await leafOf(name);
+          const nowMs = Date.now();
           const isNewKey = !expired.some((old) => old.publicKey.equals(leaf.publicKey));
-          return isNewKey && leaf.validToDate.getTime() > Date.now();
+          return isNewKey && nearestValidMs(leaf, nowMs) === nowMs;
         });
       }
     },
@@ -104,3 +106,19 @@ test('[NODE20] a cluster that slept until all its certificates had expired comes
     return (await keys.load())?.keyPem !== old?.keyPem;
   });
 });
+
+longTest(
+  '[NODE89] [NODE90] nodes whose certificates are from the future renew them: one manager of three, and all with a worker',
+  async (t) => {
+    const names = ['one', 'two', 'three'];
+    const { cluster, sleep } = await managersOf(t, names);
+    const joins = await cluster.joinWith('worker', cluster.nodes.get('one') ?? assert.fail());
+    const { nodeId } = await cluster.start('worker', joins);
+    await cluster.becomes('worker', NodeRole.WORKER);
+    await sleep(['three'], postdate);
+    await sleep([...names, 'worker'], postdate);
+    for (const name of names) await cluster.becomes(name, NodeRole.MANAGER);
+    await cluster.becomes('worker', NodeRole.WORKER);
+    assert.equal(cluster.nodes.get('worker')?.nodeId, nodeId);
+  },
+);

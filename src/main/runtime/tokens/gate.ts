@@ -2,8 +2,7 @@
  * The one place where calls with an API token are authenticated and authorised. It is in front of the relay to the
  * leader, so it applies whichever version the leader runs.
  */
-import { millisOf } from '../../../shared/model/time.ts';
-import { type Access, grants } from '../../../shared/model/tokens.ts';
+import { type Access, grants, isExpired } from '../../../shared/model/tokens.ts';
 import { Code, RpcError } from '../../../shared/rpc/errors.ts';
 import type { Method } from '../../../shared/rpc/service.ts';
 import { SERVICES } from '../../../shared/wire/gen/services.ts';
@@ -142,7 +141,8 @@ export class TokenGate {
   #find(credential: Credential): ApiToken | undefined {
     return this.#options.store.view((view) => {
       if (typeof credential === 'string') return tokenOf(view, credential);
-      return tokenNamed(view, credential.name)?.id === credential.id ? credential : undefined;
+      const token = tokenNamed(view, credential.name);
+      return token?.id === credential.id ? token : undefined;
     });
   }
 
@@ -154,7 +154,7 @@ export class TokenGate {
         'the token is invalid or has been removed; create one with "skein token create"',
       );
     }
-    if (token.expiresAt !== undefined && millisOf(token.expiresAt) <= this.#options.nowMs()) {
+    if (isExpired(token, this.#options.nowMs())) {
       throw new RpcError(
         Code.UNAUTHENTICATED,
         `token ${token.name} has expired; create another with "skein token create"`,

@@ -3,7 +3,7 @@
  * stored the same way, but the gate does not accept it. Both are replicated, so any manager can serve them.
  */
 import { millisOf, timestampOf } from '../../../shared/model/time.ts';
-import { SESSION_NAME_PREFIX } from '../../../shared/model/tokens.ts';
+import { isExpired, SESSION_NAME_PREFIX } from '../../../shared/model/tokens.ts';
 import { Code, RpcError } from '../../../shared/rpc/errors.ts';
 import type { GetListenerResponse } from '../../../shared/wire/gen/console.ts';
 import type { ApiToken } from '../../../shared/wire/gen/tokens.ts';
@@ -36,7 +36,7 @@ const endOf = ({ expiresAt }: ApiToken): number => millisOf(expiresAt);
 function add(tx: Transaction, kind: Kind, name: string, nowMs: number): string {
   const newestFirst = allTokens(tx, kind).toSorted((a, b) => endOf(b) - endOf(a));
   for (const [at, token] of newestFirst.entries()) {
-    if (at >= SESSIONS_MAX - 1 || endOf(token) <= nowMs) tx.secrets.remove(token.id);
+    if (at >= SESSIONS_MAX - 1 || isExpired(token, nowMs)) tx.secrets.remove(token.id);
   }
   const bearer = newBearer();
   const times = {
@@ -56,7 +56,7 @@ export function addCode(tx: Transaction, user: string, nowMs: number): string {
 /** Returns the token of a new session. */
 export function redeem(tx: Transaction, code: string, nowMs: number): string {
   const stored = tokenOf(tx, code, ['code']);
-  if (stored === undefined || endOf(stored) <= nowMs) {
+  if (stored === undefined || isExpired(stored, nowMs)) {
     throw new RpcError(
       Code.UNAUTHENTICATED,
       'the login code has expired or was already used; run "skein console" again',
@@ -76,7 +76,7 @@ export function consoleService({ store, nowMs, listener }: Context): Implementat
         const sessions = allTokens(tx, 'session').filter((token) => all || token.id === id);
         const codes = all ? allTokens(tx, 'code') : [];
         for (const token of [...sessions, ...codes]) tx.secrets.remove(token.id);
-        return { ended: sessions.filter((token) => endOf(token) > nowMs()).length };
+        return { ended: sessions.filter((token) => !isExpired(token, nowMs())).length };
       }),
   });
 }

@@ -127,7 +127,11 @@ export class SshKeys implements Component {
     const found = file === undefined ? undefined : await stat(file).catch(() => undefined);
     const inputs = () => [address, found?.ino, found?.ctimeMs, this.#wanted()];
     const last = this.#last;
-    if (last !== undefined && deepEqual(last.inputs, inputs()) && nowMs() - last.atMs < REPEAT_MS)
+    if (
+      last !== undefined &&
+      deepEqual(last.inputs, inputs()) &&
+      Math.abs(nowMs() - last.atMs) < REPEAT_MS
+    )
       return last.report;
     // A store that is behind lacks new tokens, whose lines would be removed, and has revoked ones.
     if (!this.#isDemoted())

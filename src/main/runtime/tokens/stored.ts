@@ -1,8 +1,7 @@
 /** How tokens are stored. The ID of a token's secret is derived from its hash, so a lookup needs no index. */
 import { createHash, randomBytes, timingSafeEqual } from 'node:crypto';
 import { idFrom } from '../../../shared/kit/base36.ts';
-import { millisOf } from '../../../shared/model/time.ts';
-import { TOKEN_SECRET_PREFIX } from '../../../shared/model/tokens.ts';
+import { isExpired, TOKEN_SECRET_PREFIX } from '../../../shared/model/tokens.ts';
 import type { Secret } from '../../../shared/wire/gen/objects.ts';
 import { ApiToken, StoredApiToken } from '../../../shared/wire/gen/tokens.ts';
 import type { Init } from '../../../shared/wire/runtime.ts';
@@ -68,12 +67,22 @@ export const allTokens = (view: View, kind: Kind = 'token'): ApiToken[] =>
 export const validKeys = (view: View, nowMs: number): TokenKey[] =>
   KINDS.token
     .all(view)
-    .filter(
-      ({ token: { sshKey, expiresAt } }) =>
-        sshKey !== '' && !(expiresAt && millisOf(expiresAt) <= nowMs),
-    )
+    .filter(({ token }) => token.sshKey !== '' && !isExpired(token, nowMs))
     .map(({ token, publicKey }) => ({ token: token.name, fingerprint: token.sshKey, publicKey }))
     .toSorted((a, b) => (a.token < b.token ? -1 : 1));
+
+/** An API token or a session, by its ID. */
+export const tokenWithId = (view: View, id: string): ApiToken | undefined =>
+  (KINDS.token.byId(view, id) ?? KINDS.session.byId(view, id))?.token;
+
+export function recordExpiry(tx: Transaction, id: string): void {
+  for (const kind of [KINDS.token, KINDS.session]) {
+    const stored = kind.byId(tx, id);
+    if (stored === undefined) continue;
+    const token = { ...stored.token, hasExpired: true };
+    kind.write(tx, id, { ...stored, token }, kind === KINDS.token ? token.name : id);
+  }
+}
 
 /** Completes a token that has only this key's fingerprint. */
 export function storePublicKey(tx: Transaction, fingerprint: string, publicKey: string): void {

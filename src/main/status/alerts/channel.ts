@@ -1,4 +1,5 @@
 /** Carries out one alert's planner: one action at a time, so messages arrive in order. */
+import { hostMs } from '../../../shared/kit/env.ts';
 import type { AlertMessage, AlertState } from '../../../shared/wire/gen/alerts.ts';
 import type { AlertsContext, Send } from './context.ts';
 import { type Action, type Input, Planner, type Timing } from './core/planner.ts';
@@ -34,7 +35,7 @@ export class Channel {
     const input = { alert: entry.alert, state: read(), ...found };
     this.#planner.observe(input, nowMs);
     if (this.#isBusy || nowMs < this.#pausedUntilMs) return;
-    const action = this.#planner.next(input);
+    const action = this.#planner.next(input, hostMs(env));
     if (action !== undefined) void this.#run(entry, action);
   }
 

@@ -43,6 +43,8 @@ class World {
     return this.received.filter(({ type }) => type === 'problems').map(changesOf);
   }
 
+  hostErrorMs = 0;
+
   elect(): Planner {
     return (this.#planner = new Planner(timingOf(this.alert), () => `m${(this.#ids += 1)}`));
   }
@@ -62,7 +64,7 @@ class World {
     const reported = new Set(this.reported);
     const problems = isComplete ? [...this.problems.values()] : [];
     this.#planner.observe({ alert, state, problems, outages, reported, isComplete }, nowMs);
-    const action = this.#planner.next({ alert, state });
+    const action = this.#planner.next({ alert, state }, nowMs + this.hostErrorMs);
     if (action?.kind === 'queue') this.state = queued(state, action.message);
     if (action?.kind === 'drop') this.state = dropped(state);
     if (action?.kind !== 'send') return;
@@ -369,6 +371,15 @@ test('[ALR7] muting holds messages back, and heartbeats stop only for a problem 
   world.problems.clear();
   world.run(5 * MINUTE);
   assert.equal(world.received.at(-1)?.type, 'heartbeat');
+});
+
+test('[ALR62] heartbeats continue when the clock is set in either direction', () => {
+  const world = new World({ heartbeat: durationOf(MINUTE) });
+  for (const [index, days] of [0, 100, 0, -365, 0].entries()) {
+    world.hostErrorMs = days * 1440 * MINUTE;
+    world.run(10 * MINUTE);
+    assert.equal(world.received.length, 10 * (index + 1));
+  }
 });
 
 test('[ALR12] the state fits a raft entry however many problems there are', () => {

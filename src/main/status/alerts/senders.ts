@@ -1,4 +1,5 @@
 /** The two senders of alerts: the leader sends all problems, and every manager reports that it has no leader. */
+import { hostMs } from '../../../shared/kit/env.ts';
 import { timestampOf } from '../../../shared/model/time.ts';
 import { AlertState } from '../../../shared/wire/gen/alerts.ts';
 import { Problem, type ProblemList } from '../../../shared/wire/gen/problems.ts';
@@ -27,7 +28,7 @@ export const webhookOf =
       clusterId,
       manager: hostname(),
       isRestored: store.view(areHeartbeatsHeld),
-      nowMs: env.nowMs(),
+      nowMs: hostMs(env),
       signal,
     });
 

@@ -11,5 +11,7 @@ export const isAlertType = (text: string): text is AlertType =>
 
 export const ALERT_URL_LENGTH_MAX = 2048;
 
+export const MUTE_DAYS_MAX = 30;
+
 export const isMuted = ({ mutedUntil }: Alert, nowMs: number): boolean =>
   mutedUntil !== undefined && millisOf(mutedUntil) > nowMs;

@@ -3547,6 +3547,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['ssh_key', 'sshKey', 8, 'string', 'optional'],
     ['hosts', 'hosts', 9, 'string', 'repeated'],
     ['images_from', 'imagesFrom', 10, 'string', 'repeated'],
+    ['has_expired', 'hasExpired', 56, 'bool', 'optional'],
   ],
   'skein.v1.StoredApiToken': [
     ['token', 'token', 1, 'skein.v1.ApiToken', 'optional'],

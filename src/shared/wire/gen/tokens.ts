@@ -22,9 +22,10 @@ export type ApiToken = {
   readonly sshKey: string;
   readonly hosts: readonly string[];
   readonly imagesFrom: readonly string[];
+  readonly hasExpired: boolean;
 };
 
-const KNOWN_ApiToken: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8, 9, 10]);
+const KNOWN_ApiToken: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 56]);
 export const ApiToken: Codec<ApiToken> = {
   name: 'skein.v1.ApiToken',
   create(init: Init<ApiToken> = {}): ApiToken {
@@ -39,12 +40,17 @@ export const ApiToken: Codec<ApiToken> = {
       sshKey: init.sshKey ?? '',
       hosts: [...(init.hosts ?? [])],
       imagesFrom: [...(init.imagesFrom ?? [])],
+      hasExpired: init.hasExpired ?? false,
     };
   },
   encode: (message) => encodeWith(ApiToken.write, message),
   decode: (bytes) => decodeWith('skein.v1.ApiToken', ApiToken.read, bytes),
   write(w: Writer, m: ApiToken): void {
     let mark = 0;
+    if (m.hasExpired !== false) {
+      w.bool(m.hasExpired);
+      w.varint(448);
+    }
     for (let i = m.imagesFrom.length - 1; i >= 0; i -= 1) {
       w.string(m.imagesFrom[i]!);
       w.varint(82);
@@ -102,6 +108,7 @@ export const ApiToken: Codec<ApiToken> = {
     let _sshKey: string = '';
     const _hosts: string[] = [];
     const _imagesFrom: string[] = [];
+    let _hasExpired: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -137,6 +144,9 @@ export const ApiToken: Codec<ApiToken> = {
         case 82:
           _imagesFrom.push(r.string());
           break;
+        case 448:
+          _hasExpired = r.bool();
+          break;
         default:
           r.skip(tag, KNOWN_ApiToken);
       }
@@ -152,6 +162,7 @@ export const ApiToken: Codec<ApiToken> = {
       sshKey: _sshKey,
       hosts: _hosts,
       imagesFrom: _imagesFrom,
+      hasExpired: _hasExpired,
     };
   },
 };

@@ -22,6 +22,8 @@ export type JobScenario = {
   readonly pausesMs: readonly number[];
   /** The error of a new leader's host clock is drawn from these. */
   readonly clockErrorsMs: readonly number[];
+  /** The errors to which a leader's clock may be set during its term. It is right again before `finish`. */
+  readonly clockStepsMs?: readonly number[];
   /** The jobs of a new term. `wallMs` is the host's clock. */
   readonly jobs: (term: JobTerm, wallMs: () => number) => readonly Job[];
   /** Fills the store before the first term. */

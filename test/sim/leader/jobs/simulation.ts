@@ -52,6 +52,7 @@ class Simulation {
   #term: { readonly store: TermStore; readonly loop: LeaderLoop } | undefined;
   #undrained = 0;
   #commitMs = 0;
+  #stepMs = 0;
   #hasFaults = true;
 
   constructor(world: World, counts: Record<string, number>, scenario: NewJobScenario) {
@@ -103,7 +104,12 @@ class Simulation {
       await world.pass(world.upTo(world.pick(scenario.pausesMs)));
       if (world.chance(20)) this.#commitMs = world.pick([0, 5, 300]);
       if (world.chance(20)) this.#depose();
+      if (scenario.clockStepsMs && world.chance(10)) {
+        this.#stepMs = world.pick(scenario.clockStepsMs);
+        world.note(`the clock is off by ${this.#stepMs} ms`);
+      }
     }
+    this.#stepMs = 0;
     this.#hasFaults = false;
     world.note('no more faults');
     await this.#untilLed();
@@ -120,7 +126,7 @@ class Simulation {
   #lead(): void {
     const world = this.#world;
     const errorMs = world.pick(this.#scenario.clockErrorsMs);
-    const wallMs = (): number => world.time.nowMs() + errorMs;
+    const wallMs = (): number => world.time.nowMs() + errorMs + this.#stepMs;
     const clock = (this.#clock = new LeaderClock(wallMs));
     this.#memory.log.gainLeadership();
     const store = new TermStore(this.#memory.store);
@@ -129,7 +135,7 @@ class Simulation {
     this.#term = { store, loop };
     world.leaderships += 1;
     world.note(`a manager leads, with a clock error of ${errorMs} ms`);
-    const term = { store, env: world.env(clock.nowMs), log, signal: loop.signal };
+    const term = { store, env: { ...world.env(clock.nowMs), wallMs }, log, signal: loop.signal };
     loop.start([], this.#scenario.jobs(term, wallMs));
     loop.open().catch(world.fail);
   }

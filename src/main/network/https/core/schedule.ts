@@ -1,4 +1,5 @@
 /** When a managed certificate is ordered, renewed, retried and removed (CRT5 to CRT8). */
+import { isInFuture } from '../../../../shared/model/time.ts';
 import type {
   CertificateFailure,
   IssuedCertificate,
@@ -17,8 +18,6 @@ const BACKOFF_MAX_MS = 6 * HOUR;
 /** An expiry or a deploy shortens the backoff at most to this, which keeps within the same limit. */
 const HURRIED_MS = 15 * MINUTE;
 const RETRY_AFTER_MAX_MS = 7 * DAY;
-/** Leaders whose clocks differ by less than this honor each other's waits. */
-const CLOCKS_DIFFER_MS = 3 * HOUR;
 const CHECK_MS = { min: MINUTE, usual: 6 * HOUR, max: DAY };
 
 /** The current ACME settings. Both are empty for the local CA. */
@@ -39,7 +38,7 @@ export const blockedUntilMs = ({ failure }: StoredCertificate, { directory }: Au
 export function withPlausibleTimes(stored: StoredCertificate, nowMs: number): StoredCertificate {
   const { source, issued, failure, renewAtMs, checkAtMs } = stored;
   const atMost = (atMs: number, waitMs: number): number =>
-    atMs > nowMs + waitMs + CLOCKS_DIFFER_MS ? 0 : atMs;
+    isInFuture(atMs, nowMs + waitMs) ? 0 : atMs;
   const isEarly = source === 'local' && issued !== undefined && issued.notBeforeMs > nowMs;
   const isAfterExpiry = issued !== undefined && renewAtMs > issued.notAfterMs;
   const plausibleMs = isAfterExpiry ? atMost(renewAtMs, HOUR) : renewAtMs;

@@ -55,10 +55,10 @@ export class DrillScheduler {
     // An earlier leader has left it.
     if (state.scratch !== undefined) yield (tx) => removeScratch(tx, id, env);
     else if (schedule !== state.schedule)
-      yield (tx) => changeDrillState(tx, id, () => nextDue(schedule, env.nowMs()));
-    else if (!isDrillDue(state, env.nowMs())) return;
+      yield (tx) => changeDrillState(tx, id, () => nextDue(schedule, env));
+    else if (!isDrillDue(state, env)) return;
     else if (!store.head((view) => isMounted(view, id)))
-      yield (tx) => changeDrillState(tx, id, () => nextDue(schedule, env.nowMs()));
+      yield (tx) => changeDrillState(tx, id, () => nextDue(schedule, env));
     else if (!this.#isScheduledRunning) this.#startScheduled(id);
   }
 
@@ -129,7 +129,7 @@ export class DrillScheduler {
     await store.update((tx) => {
       for (const [id, proof] of [[recordId, proofs.own] as const, ...proofs.others])
         changeDrillState(tx, id, ({ schedule }) => ({
-          ...nextDue(schedule, env.nowMs()),
+          ...nextDue(schedule, env),
           proof,
           failure: undefined,
         }));

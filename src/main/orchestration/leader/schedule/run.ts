@@ -15,6 +15,18 @@ export const seenMs = ({ meta, jobStatus, updateStatus }: Service): number =>
   Math.max(millisOf(updateStatus?.startedAt), millisOf(jobStatus?.lastExecution)) ||
   millisOf(meta.createdAt);
 
+/** The job with its stored times set back to `nowMs`, from which its schedule continues. */
+export function seenAt(service: Service, nowMs: number): Service {
+  const { jobStatus, updateStatus } = service;
+  const now = timestampOf(nowMs);
+  const isAhead = jobStatus !== undefined && millisOf(jobStatus.lastExecution) > nowMs;
+  return {
+    ...service,
+    jobStatus: isAhead ? { ...jobStatus, lastExecution: now } : jobStatus,
+    updateStatus: UpdateStatus.create({ ...updateStatus, startedAt: now }),
+  };
+}
+
 /** How long the last run had lasted when another was last skipped for it; 0 if none was. */
 export function overrunMs({ jobStatus, updateStatus }: Service): number {
   const [, due] = /run of (\S+) skipped: .*$/.exec(updateStatus?.message ?? '') ?? [];

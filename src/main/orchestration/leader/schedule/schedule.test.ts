@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { durationOf } from '../../../../shared/model/time.ts';
+import { durationOf, millisOf } from '../../../../shared/model/time.ts';
 import { NodeSpecAvailability, type ServiceSpec } from '../../../../shared/wire/gen/specs.ts';
 import {
   NodeStatusState,
@@ -127,3 +127,36 @@ for (const [name, condition, note] of [
     assert.match(notes(fleet).join(), note);
   });
 }
+
+test('[SCD50] whichever way the clock was wrong, a job runs at its times once it is right', async () => {
+  const DAY = 24 * 60 * MINUTE;
+  for (let seed = 1n; seed <= 10n; seed += 1n) {
+    const fleet = new Fleet(seed);
+    const pick = (all: readonly number[]): number => all[fleet.random.below(all.length)] ?? 0;
+    void fleet.apply('done 1000', every('*/10 * * * *'));
+    for (let step = 0; step < 4; step += 1) {
+      fleet.clockErrorMs = pick([30 * DAY, 100 * DAY, -365 * DAY, -fleet.time.nowMs() + DAY]);
+      if (pick([0, 1]) === 1) fleet.begin();
+      await fleet.pass(pick([10_000, 25 * MINUTE]));
+      fleet.clockErrorMs = 0;
+      if (pick([0, 1]) === 1) fleet.begin();
+      // Until five minutes after a scheduled time.
+      await fleet.pass(15 * MINUTE - (fleet.time.nowMs() % (10 * MINUTE)));
+      const before = fleet.created;
+      await fleet.pass(60 * MINUTE);
+      assert.equal(fleet.created - before, 6, `seed ${seed}`);
+      const lastMs = millisOf(fleet.service?.jobStatus?.lastExecution);
+      assert.equal(Math.round((fleet.time.nowMs() - lastMs) / MINUTE), 5, `seed ${seed}`);
+    }
+  }
+});
+
+test('[SCD50] a leader whose clock is a little behind repeats no run', async () => {
+  const fleet = new Fleet();
+  void fleet.apply('done 1000', every('*/10 * * * *'));
+  await fleet.pass(7 * MINUTE);
+  fleet.clockErrorMs = -2 * MINUTE;
+  fleet.begin();
+  await fleet.pass(9 * MINUTE);
+  assert.equal(fleet.created, 1, fleet.print());
+});

@@ -1,4 +1,7 @@
 /** Starts the runs of scheduled jobs. */
+import { leaderTimeOf } from '../clock.ts';
+import { hostMs } from '../../../../shared/kit/env.ts';
+import { isInFuture } from '../../../../shared/model/time.ts';
 import { isJob } from '../../../../shared/model/checks/service-checks.ts';
 import { dirtyTest } from '../../../../shared/model/services/dirty.ts';
 import { awaitsFirstRun, scheduleOf } from '../../../../shared/model/services/schedule.ts';
@@ -8,7 +11,7 @@ import type { Controller, Leading, Reconciliation } from '../../../cluster/store
 import { findsNoNode, hasEnded, isWanted } from '../services/core/tasks.ts';
 import { readProgress } from '../services/progress.ts';
 import { eachTask, type Part } from '../rows.ts';
-import { type Last, nextRun, seenMs, withFailure } from './run.ts';
+import { type Last, nextRun, seenAt, seenMs, withFailure } from './run.ts';
 import { isStopped } from '../../../../shared/model/stopped.ts';
 
 const asksSame = (old: Service, service: Service): boolean =>
@@ -18,6 +21,8 @@ const asksSame = (old: Service, service: Service): boolean =>
 
 /** Task exits are batched for this long, because evaluating a run may read all of its tasks. */
 const GATHER_MS = 1000;
+/** How soon a job follows a clock that was set. */
+const CLOCK_CHECK_MS = 60_000;
 
 export function schedule(leading: Leading): Controller {
   /** IDs of the services with a schedule. */
@@ -53,15 +58,20 @@ function* reconcileJob({ store, env, log }: Leading, serviceId: string): Reconci
   const last = yield* lastRun({ store }, service);
   // The service changed meanwhile, so start again.
   if (store.head((view) => view.services.get(serviceId)) !== service) return env.nowMs();
+  const nowMs = hostMs(env);
+  if (isInFuture(seenMs(service), nowMs)) {
+    yield (tx) => tx.services.update(seenAt(service, nowMs));
+    return env.nowMs();
+  }
   const dueMs = times(seenMs(service));
-  const nowMs = env.nowMs();
   const isDue = dueMs !== undefined && dueMs <= nowMs;
   const { changed, notes } = isDue
     ? nextRun(service, last, dueMs, nowMs)
     : withFailure(service, last);
   for (const note of notes) log.warn({ service: service.spec.annotations.name }, note);
   if (isDue || notes.length > 0) yield (tx) => tx.services.update(changed);
-  return isDue ? times(nowMs) : dueMs;
+  const nextMs = isDue ? times(nowMs) : dueMs;
+  return nextMs && leaderTimeOf(env, Math.min(nextMs, nowMs + CLOCK_CHECK_MS));
 }
 
 function* lastRun(leading: Pick<Leading, 'store'>, service: Service): Part<Last> {

@@ -46,6 +46,7 @@ export class LeaderLab {
     this.#clock = this.#newClock();
     this.env = {
       nowMs: () => this.#clock.nowMs(),
+      wallMs: () => this.time.nowMs() + this.clockErrorMs,
       randBelow: (limit) => random.below(limit),
       newId: () => idFrom(Uint8Array.from({ length: 17 }, () => random.below(256))),
     };

@@ -1,10 +1,12 @@
 /** Keeps the lease of a volume with automatic failover, and begins the failover or stores why it cannot (LEASE4 to LEASE7). */
+import { hostMs } from '../../../../shared/kit/env.ts';
 import { deepEqual } from '../../../../shared/kit/deep-equal.ts';
 import { isHeld, NODE_MESSAGE } from '../../../../shared/model/nodes/node-status.ts';
 import {
   durationMs,
   durationOf,
   durationText,
+  isInFuture,
   millisOf,
   secondText,
   timestampOf,
@@ -95,10 +97,12 @@ function sourceOf({ view, env, ledger, volume, group }: Subject): VolumePlace | 
     copies.find(({ place }) => isUp(view.nodes.get(place?.nodeId ?? ''))) ?? {};
   if (source === undefined)
     return `the nodes with its copies are down (${copies.map(({ place }) => place?.hostname).join(', ')})`;
+  if (isInFuture(millisOf(capturedAt), hostMs(env)))
+    return `its newest usable copy is dated ${secondText(millisOf(capturedAt))}, so a clock is or was wrong`;
   for (const { id, value } of group) {
     const maxLossMs = durationMs(failoverOf(view, value)?.maxLoss);
     const silentSinceMs =
-      env.nowMs() - (isLost(view, value) ? ledger.silentMs(id, source.nodeId) : 0);
+      hostMs(env) - (isLost(view, value) ? ledger.silentMs(id, source.nodeId) : 0);
     if (silentSinceMs - millisOf(capturedAt) > maxLossMs)
       return `its newest usable copy is from ${secondText(millisOf(capturedAt))}, so more than max_loss (${durationText(durationOf(maxLossMs))}) of writes could be lost`;
   }

@@ -112,7 +112,7 @@ export class Planner {
   #windowEndMs: number | undefined;
   #attempts = 0;
   #retryMs = 0;
-  #heartbeatMs = 0;
+  #heartbeatMs = -Infinity;
 
   constructor(timing: Timing, newId: () => string) {
     this.#timing = timing;
@@ -171,15 +171,19 @@ export class Planner {
     return hasReturned && old?.problem.causedBy !== problem.causedBy ? undefined : old;
   }
 
-  /** The next action, as of the last `observe`. To be called only when the previous action has finished. */
-  next({ alert, state }: Pick<Input, 'alert' | 'state'>): Action | undefined {
-    const isSilent = isMuted(alert, this.#observedMs);
+  /**
+   * The next action, as of the last `observe`. To be called only when the previous action has finished.
+   * @param hostMs the time on the host's clock
+   */
+  next({ alert, state }: Pick<Input, 'alert' | 'state'>, hostMs: number): Action | undefined {
+    const isSilent = isMuted(alert, hostMs);
     const action = isSilent ? undefined : this.#report(state);
     if (action !== undefined || alert.heartbeat === undefined) return action;
     // Heartbeats continue while muted, or the monitor that waits for them would raise the alarm.
     const isWell = state.open.length === 0 && state.pending === undefined;
-    if (!(isSilent || isWell) || this.#observedMs < this.#heartbeatMs) return undefined;
-    this.#heartbeatMs = this.#observedMs + durationMs(alert.heartbeat);
+    const isDue = Math.abs(hostMs - this.#heartbeatMs) >= durationMs(alert.heartbeat);
+    if (!(isSilent || isWell) || !isDue) return undefined;
+    this.#heartbeatMs = hostMs;
     return { kind: 'send', message: this.#message({ type: 'heartbeat' }) };
   }
 

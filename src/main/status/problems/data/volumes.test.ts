@@ -198,7 +198,7 @@ test('[PRB20] a daily backup that keeps failing is last seen at its latest retry
   let failure: VolumeFailure | undefined;
   const minutes: number[] = [];
   for (let second = 0; second < 300; second += 1) {
-    if (isBackupDue({ ...due, failure }, lab.env.nowMs())) {
+    if (isBackupDue({ ...due, failure }, lab.env)) {
       failure = failedAgain(failure, 'no route', lab.env.nowMs());
       await lab.backups({ ...due, failure });
     }

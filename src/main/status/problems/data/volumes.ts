@@ -1,4 +1,5 @@
 /** Backups and standby copies that have failed or are overdue, and moves that have failed or are stuck. */
+import { hostMs } from '../../../../shared/kit/env.ts';
 import { skeinCommand } from '../../../../shared/client/diagnosis/diagnosis.ts';
 import { DEFAULT_DRILL_TIMEOUT_MS } from '../../../../shared/model/backups/backups.ts';
 import { engineOutageOf } from '../../../../shared/model/nodes/engine-outage.ts';
@@ -290,9 +291,14 @@ export function stackOfUsers(view: View, { users }: VolumeRecord): string | unde
   );
 }
 
-const problemsOf = (view: View, volume: Volume, nowMs: number): Found[] =>
-  [ofPlace, ofBackups, ofDrills, ofCopies, ofStandbys, ofFailover, ofHome, ofMoves]
-    .flatMap((find) => [...find(view, volume, nowMs)])
+/** Schedules follow the host's clock. */
+const SCHEDULED = new Set([ofBackups, ofDrills, ofCopies]);
+
+const problemsOf = (view: View, volume: Volume, clocks: StoreContext): Found[] =>
+  [ofPlace, ...SCHEDULED, ofStandbys, ofFailover, ofHome, ofMoves]
+    .flatMap((find) => [
+      ...find(view, volume, SCHEDULED.has(find) ? hostMs(clocks) : clocks.nowMs()),
+    ])
     .map((finding) => ({
       ...finding,
       kind: 'volume',
@@ -337,7 +343,7 @@ export class VolumeProblems implements ProblemSource {
       titled(view, [
         ...withGroups(
           view,
-          volumeRecords.all(view).flatMap((volume) => problemsOf(view, volume, nowMs)),
+          volumeRecords.all(view).flatMap((volume) => problemsOf(view, volume, this.#context)),
         ),
         ...protectionProblems(view, nowMs),
       ]),

@@ -67,7 +67,7 @@ export function storedTimeFinding(aheadMs: number): Finding | undefined {
     code: 'clock',
     reason:
       `a leader's clock was ahead, and the times that the cluster stores are still ${spanText(aheadMs)} ahead. ` +
-      'Until the real time has caught up, delays take twice as long and schedules run at the wrong times',
+      'Until the real time has caught up, dates are wrong and delays take twice as long. Schedules and tokens are not affected',
     command: skeinCommand('doctor'),
   };
 }

@@ -89,6 +89,27 @@ test('a target with the backups of another cluster', needsRestic, async (t) => {
   );
 
   await t.test(
+    "[BAK122] backups are ordered by the leader's times, and future dates are pointed out",
+    async () => {
+      const backUp = (days: number) => {
+        const earliest = new Date(Date.now() + days * 86_400_000).toISOString();
+        const tags = ['part=data-r', `earliest=${earliest}`];
+        return repository.backup({ directory: root.path, paths: ['file'], host: 'h', tags });
+      };
+      // The snapshots' own times, which are the node's, have the opposite order.
+      const made = [await backUp(101), await backUp(100)].map((each) => each.id);
+      const { backups, warnings } = await listBackups(term, { ...of, target: 'vault' }, signal);
+      assert.deepEqual(
+        backups.map((each) => each.id),
+        [id, ...made.toReversed()],
+      );
+      assert.match(warnings.join(), /dated in the future/);
+      for (const file of await readdir(at('vault', access.path, 'snapshots')))
+        if (!file.startsWith(id)) await rm(at('vault', access.path, 'snapshots', file));
+    },
+  );
+
+  await t.test(
     '[BAK19] a restored cluster writes only to a target that it has initialized',
     async () => {
       await term.store.update((tx) => holdBackups(tx, 'hold'));

@@ -1,6 +1,7 @@
 /** Finds a volume's repositories, and reads them on the leader, so that the volume's node may be down. */
+import { hostMs } from '../../../../shared/kit/env.ts';
 import { whyOf } from '../../../../shared/kit/why.ts';
-import { millisOf } from '../../../../shared/model/time.ts';
+import { isInFuture, millisOf } from '../../../../shared/model/time.ts';
 import { hasFailure } from '../../../../shared/restic/output.ts';
 import { addressOf, type Snapshot } from '../../../../shared/restic/repository.ts';
 import { failedPrecondition, invalidArgument } from '../../../../shared/rpc/refusals.ts';
@@ -25,7 +26,7 @@ import { listRepositories } from './listing.ts';
 import { openRepository } from './local-restic.ts';
 import { allTargets, clusterAccess, existingTarget, type Target, volumeAccess } from './stored.ts';
 import type { Term } from './term.ts';
-import { pointIdOf } from '../../../../shared/model/backups/restore-points.ts';
+import { dataTimeOf, pointIdOf } from '../../../../shared/model/backups/restore-points.ts';
 
 type Found = Pick<VolumeBackup, 'target' | 'recordId' | 'name'> & {
   readonly access: BackupRepository;
@@ -177,7 +178,8 @@ export async function listBackups(
   }
   const backups = listed
     .filter(({ recordId, point }) => isOfStack(recordId) ?? point?.stack === stack)
-    .toSorted((a, b) => millisOf(a.createdAt) - millisOf(b.createdAt));
+    // The leader's clock never goes back, unlike that of the node that made the snapshot.
+    .toSorted((a, b) => millisOf(dataTimeOf(a)) - millisOf(dataTimeOf(b)));
   // A target that the volume does not use must not stop the restore of a backup that was found.
   const errors = new Set(
     unread.filter(({ isExpected }) => isExpected || backups.length === 0).map(({ text }) => text),
@@ -190,6 +192,8 @@ export async function listBackups(
       `backup ${id} of volume ${name} ${state}, and may lack files; restores prefer any other`,
     );
   }
+  if (backups.some((each) => isInFuture(millisOf(dataTimeOf(each)), hostMs(term.env))))
+    warnings.push('some backups are dated in the future, because a clock is or was wrong');
   return { backups, errors: [...errors], warnings, runningPointIds: [...running] };
 }
 

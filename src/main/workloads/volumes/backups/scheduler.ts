@@ -1,4 +1,5 @@
 /** Starts the backups, the maintenance and the `after_restore` commands that are due. */
+import { hostMs } from '../../../../shared/kit/env.ts';
 import { hasHooks } from '../../../../shared/model/backups/backup-hooks.ts';
 import { timestampOf } from '../../../../shared/model/time.ts';
 import type { VolumeBackupState } from '../../../../shared/wire/gen/backups.ts';
@@ -137,7 +138,9 @@ export class Scheduler {
     const nowMs = this.#term.env.nowMs();
     const changedMs =
       state.failure && this.#term.store.view((view) => pastChangeMs(view, [entry.record], nowMs));
-    return isBackupDue(state, nowMs, changedMs) && this.#isIdle(entry) && this.#mayWrite(entry);
+    return (
+      isBackupDue(state, this.#term.env, changedMs) && this.#isIdle(entry) && this.#mayWrite(entry)
+    );
   }
 
   /** Stores the next time of a new or changed schedule. */
@@ -147,7 +150,7 @@ export class Scheduler {
     const nowMs = this.#term.env.nowMs();
     yield (tx) =>
       changeState(tx, entry, ({ failure }) => {
-        const due = nextDue(schedule, nowMs);
+        const due = nextDue(schedule, this.#term.env);
         if (due.schedule === '' || due.dueAt !== undefined) return due;
         const text = `cannot back up volume ${entry.record.name}: its schedule has no next time`;
         return { ...due, failure: failedAgain(failure, text, nowMs) };
@@ -176,7 +179,7 @@ export class Scheduler {
       part.record.operation === undefined &&
       this.#mayWrite(part);
     if (!parts.every(works)) return;
-    const dueAt = timestampOf(env.nowMs());
+    const dueAt = timestampOf(hostMs(env));
     await store.update((tx) => {
       for (const part of parts) changeState(tx, part, () => ({ dueAt }));
     });

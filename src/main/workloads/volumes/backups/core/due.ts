@@ -1,6 +1,12 @@
 /** When a volume's backup, its restore drill and its repository's maintenance are due. */
+import { type Env, hostMs } from '../../../../../shared/kit/env.ts';
 import { backoffMs } from '../../../../../shared/kit/backoff.ts';
-import { millisOf, timestampOf } from '../../../../../shared/model/time.ts';
+import {
+  CLOCKS_DIFFER_MS,
+  isInFuture,
+  millisOf,
+  timestampOf,
+} from '../../../../../shared/model/time.ts';
 import { ScheduleError, type Times, timesOf } from '../../../../../shared/spec/cron.ts';
 import type { VolumeBackupState } from '../../../../../shared/wire/gen/backups.ts';
 import type {
@@ -32,12 +38,12 @@ function timesIn(schedule: string): Times {
   }
 }
 
-/** The state's fields for the first time after `nowMs`. Times that were missed before it are skipped. */
+/** The state's fields for the first time from now on the host's clock. Times that were missed before it are skipped. */
 export function nextDue(
   schedule: string,
-  nowMs: number,
+  clocks: Clocks,
 ): Pick<VolumeBackupState, 'schedule' | 'dueAt'> {
-  const dueMs = timesIn(schedule)(nowMs);
+  const dueMs = timesIn(schedule)(hostMs(clocks));
   return { schedule, dueAt: dueMs === undefined ? undefined : timestampOf(dueMs) };
 }
 
@@ -50,24 +56,32 @@ export function failedAgain(
   return { error, at, since: before?.since ?? at, count: (before?.count ?? 0) + 1 };
 }
 
+type Clocks = Pick<Env, 'nowMs' | 'wallMs'>;
 type Scheduled = Pick<VolumeBackupState, 'schedule' | 'dueAt' | 'failure'>;
 
 /** @param configuredMs when the settings last changed, which may have removed the cause of a failure */
-export function isBackupDue(state: Scheduled, nowMs: number, configuredMs = 0): boolean {
+export function isBackupDue(state: Scheduled, clocks: Clocks, configuredMs = 0): boolean {
   const failure = configuredMs > millisOf(state.failure?.at) ? undefined : state.failure;
-  return isDue({ ...state, failure }, nowMs, { firstMs: MINUTE_MS, maxMs: HOUR_MS });
+  return isDue({ ...state, failure }, clocks, { firstMs: MINUTE_MS, maxMs: HOUR_MS });
 }
 
 /** Each drill downloads the whole backup, so it is retried less often. */
-export const isDrillDue = (state: Scheduled, nowMs: number): boolean =>
-  isDue(state, nowMs, { firstMs: HOUR_MS, maxMs: DAY_MS });
+export const isDrillDue = (state: Scheduled, clocks: Clocks): boolean =>
+  isDue(state, clocks, { firstMs: HOUR_MS, maxMs: DAY_MS });
+
+/** A stored time beyond the schedule's next one was computed by a clock that was ahead, and is due at once. */
+function isAwaited(schedule: string, dueMs: number, nowMs: number): boolean {
+  if (!isInFuture(dueMs, nowMs)) return nowMs < dueMs;
+  return dueMs <= (timesIn(schedule)(nowMs + CLOCKS_DIFFER_MS) ?? Infinity);
+}
 
 function isDue(
   { schedule, dueAt, failure }: Scheduled,
-  nowMs: number,
+  clocks: Clocks,
   retry: Parameters<typeof backoffMs>[0],
 ): boolean {
-  if (dueAt === undefined || nowMs < millisOf(dueAt)) return false;
+  if (dueAt === undefined || isAwaited(schedule, millisOf(dueAt), hostMs(clocks))) return false;
+  const nowMs = clocks.nowMs();
   if (failure === undefined || nowMs >= millisOf(failure.at) + backoffMs(retry, failure.count - 1))
     return true;
   return nowMs >= (timesIn(schedule)(millisOf(failure.at)) ?? Infinity);
