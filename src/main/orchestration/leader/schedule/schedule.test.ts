@@ -134,6 +134,7 @@ test('[SCD50] whichever way the clock was wrong, a job runs at its times once it
     const fleet = new Fleet(seed);
     const pick = (all: readonly number[]): number => all[fleet.random.below(all.length)] ?? 0;
     void fleet.apply('done 1000', every('*/10 * * * *'));
+    await fleet.pass(1000);
     for (let step = 0; step < 4; step += 1) {
       fleet.clockErrorMs = pick([30 * DAY, 100 * DAY, -365 * DAY, -fleet.time.nowMs() + DAY]);
       if (pick([0, 1]) === 1) fleet.begin();
