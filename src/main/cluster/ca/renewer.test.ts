@@ -221,6 +221,8 @@ describe('a renewer', () => {
     assert.notEqual((await renewed()).keyPem, identity.keyPem);
   });
 
+  const stored = (): Node | undefined => memory.store.view((view) => view.nodes.get('node1'));
+
   /** Makes it the last certificate that the cluster has issued to the node. */
   const record = ({ certificatePem }: Credentials): Promise<void> =>
     memory.store.update((tx) => {
@@ -248,7 +250,6 @@ describe('a renewer', () => {
     await setRole(NodeRole.WORKER);
     await ask(own);
 
-    const stored = (): Node | undefined => memory.store.view((view) => view.nodes.get('node1'));
     const before = stored();
     using channel = new Channel(joinApproach(address, manager.rootPem)(1));
     await channel.service('NodeCA').IssueNodeCertificate({ csr: requested() ?? assert.fail() });

@@ -91,8 +91,9 @@ test('a target with the backups of another cluster', needsRestic, async (t) => {
   await t.test(
     "[BAK122] backups are ordered by the leader's times, and future dates are pointed out",
     async () => {
+      const nowMs = Date.now();
       const backUp = (days: number) => {
-        const earliest = new Date(Date.now() + days * 86_400_000).toISOString();
+        const earliest = new Date(nowMs + days * 86_400_000).toISOString();
         const tags = ['part=data-r', `earliest=${earliest}`];
         return repository.backup({ directory: root.path, paths: ['file'], host: 'h', tags });
       };
