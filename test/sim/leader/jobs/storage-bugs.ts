@@ -6,7 +6,7 @@ const SCHEDULER = 'src/main/workloads/volumes/backups/scheduler.ts';
 export const STORAGE_BUGS: Readonly<Record<string, Bug>> = {
   'backups-overlap': {
     what: 'a requested backup does not wait for a scheduled one of the same volume',
-    seed: 1,
+    seed: 2,
     file: 'src/main/workloads/volumes/backups/create.ts',
     changes: [{ right: 'term.queue.run(ids,', wrong: 'term.queue.run([],' }],
   },
@@ -18,7 +18,7 @@ export const STORAGE_BUGS: Readonly<Record<string, Bug>> = {
   },
   'backup-failure-not-stored': {
     what: 'a failed backup is not reported as a problem',
-    seed: 1,
+    seed: 3,
     file: 'src/main/workloads/volumes/backups/volume-backup.ts',
     changes: [
       {
