@@ -22,6 +22,8 @@ import { durationOf } from '../../src/shared/model/time.ts';
 import { VolumeHost } from '../../src/workers/volumes/host.ts';
 import { type Disk, FakeEngine } from '../../src/workers/volumes/testing/fake-engine.ts';
 
+export { heldCopies } from '../../src/main/workloads/volumes/worker/held-copies.ts';
+
 export const WAIT_MS = 120_000;
 const cluster = await testCluster();
 

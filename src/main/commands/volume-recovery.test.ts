@@ -4,7 +4,11 @@ import { describe, test } from 'node:test';
 import { incompleteBackupText } from '../../shared/model/backups/backups.ts';
 import { timestampOf } from '../../shared/model/time.ts';
 import { missingVolumeText, unusablePoolText } from '../../shared/model/data/volume-guard.ts';
-import { ListBackupsResponse, type VolumeBackup } from '../../shared/wire/gen/backups.ts';
+import {
+  ListBackupsResponse,
+  type VolumeBackup,
+  VolumeBackupState,
+} from '../../shared/wire/gen/backups.ts';
 import { Node, Task } from '../../shared/wire/gen/objects.ts';
 import { NodeStatusState, TaskState } from '../../shared/wire/gen/types.ts';
 import {
@@ -25,6 +29,7 @@ import { partialBackupWarnings } from '../cli/backup/plan-volumes.ts';
 import { withCluster } from '../cli/connection.ts';
 import { strandedData } from '../cli/hosts/retire-plan.ts';
 import { implement } from '../cluster/rpc/service.ts';
+import { backupStateId, backupStates } from '../workloads/volumes/backup-state.ts';
 import { volumeRecords } from '../workloads/volumes/stored.ts';
 import { fails, lines, ready, run, socket, useCluster } from './testing/typed.ts';
 
@@ -177,6 +182,45 @@ describe('commands for recovery', () => {
     await fails('volume:failover', ['reverted'], /undoes the revert of reverted/);
     const { stdout } = await run('volume:ls', []);
     assert.deepEqual(stdout.match(/^\w+(?= .*before the re)/gm), ['data', 'reverted']);
+  });
+
+  test('[VMOV59] a failover names a newer backup, and ls the newer data of the old node', async () => {
+    const at = timestampOf(2000);
+    const lost = { home: DOWN, standbys: [{ place: UP, directory: 'c', capturedAt: at }] };
+    const former = { place: DOWN, directory: 'x-former', epoch: 1, replacedBy: at };
+    const failedOver = (atMs: number) => ({
+      epoch: 2,
+      setAside: [{ ...former, writtenAt: timestampOf(atMs) }],
+      failedOver: { at: timestampOf(Date.now()), dataAt: at, backupAt: timestampOf(atMs) },
+    });
+    await addRecords(socket, {
+      data: lost,
+      wal: lost,
+      ahead: failedOver(3000),
+      behind: failedOver(1000),
+    });
+    await socket.store.update((tx) => {
+      for (const [name, atMs] of Object.entries({ data: 3000, wal: 1000 })) {
+        const state = VolumeBackupState.create({ recordId: name, name, lastAt: timestampOf(atMs) });
+        backupStates.create(tx, backupStateId(name), state);
+      }
+    });
+    await fails('volume:failover', ['data'], /backup of data from 1970-01-01T00:00:03Z is newer/);
+    assert.doesNotMatch((await run('volume:failover', ['--dry-run', 'wal'])).stdout, /backup of/);
+    const { stderr } = await run('volume:ls', []);
+    assert.deepEqual(stderr.match(/(?<=backup of |volume revert )[\w.-]+/g)?.toSorted(), [
+      'ahead',
+      'ahead.skein-x-former',
+    ]);
+  });
+
+  test('[VMOV57] confirm asks before it declines an unknown copy, and keeps it', async () => {
+    const copy = { place: UP, directory: 'c', reason: SetAsideDataReason.UNKNOWN_COPY };
+    await addRecords(socket, { data: { setAside: [copy] } });
+    assert.match((await run('volume:ls', ['--all'])).stdout, /set-aside +unknown-copy$/m);
+    await fails('volume:confirm', ['data'], /even if another node has newer data.*--yes/);
+    await lines('volume:confirm', '-y', 'data');
+    assert.match((await run('volume:ls', ['--all'])).stdout, /set-aside +last-copy$/m);
   });
 
   test('[BAK20] the volumes of a task are restored in one request, and a part of them only by choice', async () => {

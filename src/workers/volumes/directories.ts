@@ -3,36 +3,19 @@
  * the volume's file system and a user can mount it. A file beside its `_data` says what it holds.
  */
 import { mkdir, rm } from 'node:fs/promises';
-import { dirname, join } from 'node:path';
-import * as v from 'valibot';
-import { readText, writeFileAtomic } from '../../shared/host/files.ts';
+import { dirname } from 'node:path';
+import {
+  type DirectoryState,
+  readDirectoryState,
+  stateFileOf,
+} from '../../shared/host/docker/directory-state.ts';
+import { writeFileAtomic } from '../../shared/host/files.ts';
 import { createSubvolume, deleteSubvolumes } from '../../shared/host/pool/btrfs.ts';
 import type { VolumePlace } from '../../shared/model/data/pool.ts';
 import { DIRECTORY_LABEL } from '../../shared/model/data/volume-marker.ts';
 import { directoryVolumeName } from '../../shared/model/data/volumes.ts';
 import type { EngineVolume, VolumeEngine } from './engine.ts';
 import { clear } from './files.ts';
-
-const STATE_FILE = 'skein-copy.json';
-
-const State = v.object({
-  /** The job that has completed the directory. Without one, its content is not usable. */
-  completedBy: v.optional(v.string()),
-  capturedAtMs: v.optional(v.number()),
-  bytes: v.optional(v.number()),
-  /** Identifies the sender's baseline of the last pass that succeeded. */
-  token: v.optional(v.string()),
-  /** The file system's time when that pass was verified. Older versions did not verify. */
-  verifiedMs: v.optional(v.number()),
-  /** What `sealOf` returned then. */
-  seal: v.optional(v.string()),
-  /** Of the original volume. */
-  labels: v.optional(v.record(v.string(), v.string())),
-  /** The inode of `_data`, or its UUID in the pool, noted before a swap renames it. */
-  inode: v.optional(v.string()),
-});
-
-export type DirectoryState = v.InferOutput<typeof State>;
 
 export function directoryName(volume: string, id: string): string {
   if (!/^[\w.-]+$/.test(id)) throw new Error(`invalid directory id ${JSON.stringify(id)}`);
@@ -50,7 +33,7 @@ export class Directory {
     this.name = name;
     this.path = path;
     this.isPooled = isPooled;
-    this.#stateFile = join(dirname(path), STATE_FILE);
+    this.#stateFile = stateFileOf(path);
   }
 
   static async find(
@@ -76,11 +59,8 @@ export class Directory {
     return new Directory(name, created);
   }
 
-  /** A missing or damaged file says that nothing is known about the content. */
-  async state(): Promise<DirectoryState> {
-    const text = await readText(this.#stateFile);
-    const parsed = v.safeParse(v.pipe(v.string(), v.parseJson(), State), text);
-    return parsed.success ? parsed.output : {};
+  state(): Promise<DirectoryState> {
+    return readDirectoryState(this.path);
   }
 
   setState(state: DirectoryState): Promise<void> {

@@ -57,7 +57,13 @@ export class VolumeHost {
     const pauses = new Pauses(engine, engineSocket, leftovers);
     let jobs: readonly VolumeJobStatus[] = [];
     const onChange = (): void => {
-      const report = { abilities: undefined, jobs, sizes: [], captures: captures.report };
+      const report = {
+        abilities: undefined,
+        jobs,
+        sizes: [],
+        captures: captures.report,
+        copies: [],
+      };
       send({ t: 'statuses', message: ReportVolumeJobsRequest.encode(report) });
     };
     const captures: Captures = new Captures({

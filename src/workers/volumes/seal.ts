@@ -1,7 +1,8 @@
 /** Notices changes to a copy since it was verified, from its metadata (VND20) and, in a pool, its checksums (VND34). */
 import type { FilledDirectory, JobVolume, SpareCopy } from '../../shared/wire/gen/volume_jobs.ts';
 import { timestampOf } from '../../shared/model/time.ts';
-import { Directory, type DirectoryState } from './directories.ts';
+import type { DirectoryState } from '../../shared/host/docker/directory-state.ts';
+import { Directory } from './directories.ts';
 import type { VolumeEngine } from './engine.ts';
 import type { JobResult } from './jobs.ts';
 import { inboxBeside, siblingsOf } from './snapshots/bases.ts';
@@ -63,7 +64,10 @@ export async function checkDirectories(
   for (const { recordId, name, directory, bytes } of volumes) {
     const found = await inspect(name, directory);
     if (found === 'changed') changedIds.push(recordId);
-    else if (found !== 'gone') filled.push({ recordId, bytes: found.bytes ?? bytes });
+    else if (found !== 'gone') {
+      const dataAt = found.capturedAtMs === undefined ? undefined : timestampOf(found.capturedAtMs);
+      filled.push({ recordId, bytes: found.bytes ?? bytes, dataAt });
+    }
   }
   for (const { recordId, name, spareDirectory } of filled.length < volumes.length ? volumes : []) {
     const found = await inspect(name, spareDirectory);

@@ -49,6 +49,8 @@ export type Survey = Baseline & {
   readonly ctimeSum: bigint;
   /** The latest ctime of a directory. */
   readonly directoriesCtimeMs: number;
+  /** The latest ctime below the top directory, whose own changes when it is renamed; 0 if that is empty. */
+  readonly writtenMs: number;
   /** On disk. */
   readonly bytes: number;
   /** The sum of the files' lengths. */
@@ -158,7 +160,7 @@ export async function surveySince(
   const listing = createHash('sha256');
   let directoriesCtimeMs = Number(top.ctimeMs);
   let ctimeSum = top.ctimeNs;
-  let [entries, bytes, length, largestFile] = [0, 0, 0, 0];
+  let [entries, bytes, length, largestFile, writtenMs] = [0, 0, 0, 0, 0];
   for (const directory of directories.keys()) {
     const names = unlessGone(() => readdirSync(absolute(directory), 'latin1')) ?? [];
     for (const name of names.toSorted()) {
@@ -169,6 +171,7 @@ export async function surveySince(
       const [ctimeMs, size] = [Number(stats.ctimeMs), Number(stats.size)];
       listing.update(`${path}\0${describe(stats, () => absolute(path))}\0`, 'latin1');
       ctimeSum += stats.ctimeNs;
+      writtenMs = Math.max(writtenMs, ctimeMs);
       if (stats.isDirectory()) {
         directories.set(path, stats.ino);
         directoriesCtimeMs = Math.max(directoriesCtimeMs, ctimeMs);
@@ -192,6 +195,7 @@ export async function surveySince(
     listing: listing.digest('base64'),
     ctimeSum,
     directoriesCtimeMs,
+    writtenMs,
     bytes,
     length,
     largestFile,

@@ -7,6 +7,8 @@ import { showSubvolume } from '../../shared/host/pool/btrfs.ts';
 import { lastingLabels } from '../../shared/host/docker/written-volumes.ts';
 import { MARKER_FILE, markerText } from '../../shared/model/data/volume-marker.ts';
 import { readMarker } from '../../shared/host/docker/volume-files.ts';
+import { timestampOf } from '../../shared/model/time.ts';
+import type { FilledDirectory } from '../../shared/wire/gen/volume_jobs.ts';
 import { Directory, directoryName, ensureData } from './directories.ts';
 import type { EngineVolume, Labels, VolumeEngine } from './engine.ts';
 import { markNow, survey } from './survey.ts';
@@ -43,31 +45,35 @@ async function moveAside(
   await renameDurably(path, aside);
 }
 
+export type Displaced = Omit<FilledDirectory, 'recordId'>;
+
 /** Undefined if nothing was set aside. */
-async function asideBytes(
+async function displacedTo(
   engine: VolumeEngine,
   name: string,
   id: string,
   signal: AbortSignal,
-): Promise<number | undefined> {
+): Promise<Displaced | undefined> {
   const aside = await Directory.find(engine, name, id);
-  return aside && (await survey(aside.path, markNow(), [], signal)).bytes;
+  if (aside === undefined) return undefined;
+  const { bytes, writtenMs } = await survey(aside.path, markNow(), [], signal);
+  return { bytes, dataAt: writtenMs === 0 ? undefined : timestampOf(writtenMs) };
 }
 
 export type Swap = VolumeRef & { readonly directory: string; readonly asideDirectory: string };
 
-/** Makes a complete directory the volume's data. Returns the size of the data that it has set aside. */
+/** Makes a complete directory the volume's data. Describes the data that it has set aside. */
 export async function swap(
   engine: VolumeEngine,
   order: Swap,
   signal: AbortSignal,
-): Promise<number | undefined> {
+): Promise<Displaced | undefined> {
   const { name, recordId, epoch, directory, asideDirectory } = order;
   const found = await engine.find(name);
   const marker = found && (await readMarker(found.path));
   if (marker?.record !== recordId || marker.epoch < epoch) await replaceData(engine, order);
   await engine.remove(directoryName(name, directory));
-  return asideBytes(engine, name, asideDirectory, signal);
+  return displacedTo(engine, name, asideDirectory, signal);
 }
 
 async function replaceData(engine: VolumeEngine, order: Swap): Promise<void> {
@@ -148,12 +154,12 @@ async function volumeBeside(
   return volume;
 }
 
-/** On a former home: moves the volume's data to the directory. Returns its size. */
+/** On a former home: moves the volume's data to the directory, and describes it. */
 export async function setAside(
   engine: VolumeEngine,
   { name, recordId, epoch, directory }: VolumeRef & { readonly directory: string },
   signal: AbortSignal,
-): Promise<number | undefined> {
+): Promise<Displaced | undefined> {
   for (;;) {
     signal.throwIfAborted();
     const volume = await engine.find(name);
@@ -173,5 +179,5 @@ export async function setAside(
     await engine.remove(name);
     break;
   }
-  return asideBytes(engine, name, directory, signal);
+  return displacedTo(engine, name, directory, signal);
 }

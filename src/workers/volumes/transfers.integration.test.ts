@@ -1,6 +1,6 @@
 /** Jobs of two nodes, with rsync over their mesh ports, on real directories. */
 import assert from 'node:assert/strict';
-import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { TEST_SEED } from '../../../test/support/seed.ts';
@@ -8,8 +8,11 @@ import { until } from '../../../test/support/until.ts';
 import { Random } from '../../shared/kit/random.ts';
 import { MARKER_FILE, markerText } from '../../shared/model/data/volume-marker.ts';
 import { TransferKind } from '../../shared/wire/gen/volume_jobs.ts';
+import { CopyHistory } from '../../shared/wire/gen/volume_records.ts';
+import { millisOf } from '../../shared/model/time.ts';
 import { PeerConnection } from './peer-connection.ts';
 import {
+  heldCopies,
   identityOf,
   jobOf,
   jobsOf,
@@ -103,6 +106,46 @@ describe('volume jobs', { skip: whyNoCopies(), concurrency: true }, () => {
     await transfer(a, b, CAPTURE);
     assert.equal((await b.run({ ...check, id: 'again' })).error, '');
     assert.equal(describeTree(copy), expected);
+  });
+
+  test('[VND52] a node reports what its directories hold, and changes none that the history does not account for', async (t) => {
+    const { a, b, path, copy } = await twoNodes(t);
+    const historyOf = (settled: number) =>
+      CopyHistory.create({ name: 'data', standbys: [{ nodeId: 'b', settled, runIds: ['other'] }] });
+    const stamp = { nodeId: 'b', number: 5, runId: 'run', epoch: 1 };
+    writeFileSync(join(path, 'file'), 'newer');
+    const { received } = await transfer(a, b, CAPTURE, { stamp, history: historyOf(4) });
+    const [held] = await heldCopies(b.engine.directory);
+    assert.deepEqual(
+      [held?.directory, held?.stamp, held?.capturedAt],
+      ['x', stamp, received.capturedAt],
+    );
+    const checked = await b.run(jobOf({ case: 'check', value: { acceptsChanges: false } }));
+    assert.deepEqual(checked.filled[0]?.dataAt, received.capturedAt);
+    const volume = { history: historyOf(4) };
+    for (const job of [
+      jobsOf(a, b, CAPTURE, volume).receive,
+      jobOf({ case: 'discard', value: {} }, volume),
+    ])
+      assert.match(
+        (await b.run(job)).error,
+        /data.skein-x holds a copy that the cluster has no record of/,
+      );
+    assert.equal(readFileSync(join(copy, 'file'), 'utf8'), 'newer');
+
+    // An older leader sends neither a history nor a stamp.
+    await transfer(a, b, CAPTURE);
+    assert.deepEqual(
+      (await heldCopies(b.engine.directory)).map((each) => each.stamp),
+      [undefined],
+    );
+    await transfer(a, b, CAPTURE, { ...volume, stamp });
+    await b.run(jobOf({ case: 'discard', value: {} }, { history: historyOf(5) }));
+    assert.deepEqual(b.engine.names, []);
+
+    const aside = await a.run(jobOf({ case: 'setAside', value: {} }, { epoch: 2 }));
+    const { ctimeMs } = statSync(join(a.engine.pathOf('data.skein-x'), 'file'), { bigint: true });
+    assert.equal(millisOf(aside.filled[0]?.dataAt), Number(ctimeMs));
   });
 
   test(`[VND16] a volume without a pause is copied while it changes, and the task's other volume is paused, seed ${TEST_SEED}`, async (t) => {

@@ -1,7 +1,8 @@
 /** What must hold whenever a container starts, judged by the engines' disks and not by the leader's rules. */
 import assert from 'node:assert/strict';
 import type { Commit } from '../../../src/main/cluster/store/transaction.ts';
-import { volumeRecords } from '../../../src/main/workloads/volumes/stored.ts';
+import { copyHistories, volumeRecords } from '../../../src/main/workloads/volumes/stored.ts';
+import { unknownCopiesOf } from '../../../src/shared/model/data/unknown-copies.ts';
 import { TaskState } from '../../../src/shared/wire/gen/types.ts';
 import { VolumeOperationKind } from '../../../src/shared/wire/gen/volume_records.ts';
 import type { VolumeCluster } from './cluster.ts';
@@ -17,6 +18,21 @@ export function checkSingleWriter(engine: SimulatedEngine, { task }: Container):
       mountsOf(other).some(({ source }) => names.includes(source));
     assert.ok(!isRival, `${task.id} starts on ${engine.id} while ${other.id} writes to its volume`);
   }
+}
+
+/** Only a store that has gone back in time can meet a copy that it has no record of. */
+export function forbidUnknownCopies(
+  { stage, world }: VolumeCluster,
+  hasGoneBack = () => false,
+): void {
+  stage.store.watch(({ changes }) => {
+    const [unknown] = changes.flatMap((change) => [
+      ...unknownCopiesOf(volumeRecords.of(change)?.value ?? { setAside: [] }),
+      ...(copyHistories.of(change)?.value.orphans ?? []),
+    ]);
+    if (unknown !== undefined && !hasGoneBack())
+      world.fail(new Error(`the cluster's own copy ${unknown.directory} counts as unknown`));
+  });
 }
 
 /** How often a running task writes. */

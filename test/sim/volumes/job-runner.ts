@@ -5,10 +5,12 @@
 import assert from 'node:assert/strict';
 import { StoreError } from '../../../src/main/cluster/store/transaction.ts';
 import { pullPolicyOf } from '../../../src/shared/model/images/pull-policy.ts';
+import { isKnownCopy } from '../../../src/shared/model/data/unknown-copies.ts';
 import { timestampOf } from '../../../src/shared/model/time.ts';
 import { RpcError } from '../../../src/shared/rpc/errors.ts';
 import type { Task } from '../../../src/shared/wire/gen/objects.ts';
 import {
+  type HeldCopy,
   type JobVolume,
   TransferKind,
   VolumeAbilities,
@@ -17,7 +19,7 @@ import {
   VolumeJobStatusState,
   VolumePool,
 } from '../../../src/shared/wire/gen/volume_jobs.ts';
-import { VolumeStorage } from '../../../src/shared/wire/gen/volume_records.ts';
+import { type CopyStamp, VolumeStorage } from '../../../src/shared/wire/gen/volume_records.ts';
 import type { VolumeCluster } from './cluster.ts';
 import { type Container, mountsOf, type SimulatedEngine } from './engine.ts';
 
@@ -41,9 +43,17 @@ type Running = {
   payload?: readonly string[];
 };
 
-type Directory = { readonly data: string; readonly sealed?: VolumeJobStatus };
+export type Directory = {
+  readonly data: string;
+  readonly sealed?: VolumeJobStatus;
+  /** Of a standby copy. */
+  readonly capturedAt?: VolumeJobStatus['capturedAt'];
+  readonly stamp?: CopyStamp | undefined;
+};
 
 const keyOf = (name: string, directory: string): string => `${name}.skein-${directory}`;
+
+const filledOf = ({ recordId }: JobVolume) => ({ recordId, bytes: 1, dataAt: undefined });
 
 export class JobRunner {
   readonly engine: SimulatedEngine;
@@ -57,6 +67,8 @@ export class JobRunner {
     freeBytes: 2 ** 40,
     port: 7947,
   });
+  /** As version 0.5.0, it neither stamps, reports nor guards its copies. */
+  isOld = false;
   /** How long a job takes. */
   jobTicks = 6;
   /** The error with which a job fails here, if it does. */
@@ -130,8 +142,8 @@ export class JobRunner {
 
   /** Someone changes the files of a complete copy. */
   damage(name: string, directory: string): void {
-    const { sealed } = this.directories.get(keyOf(name, directory)) ?? {};
-    if (sealed) this.directories.set(keyOf(name, directory), { data: DAMAGED, sealed });
+    const found = this.directories.get(keyOf(name, directory));
+    if (found?.sealed) this.directories.set(keyOf(name, directory), { ...found, data: DAMAGED });
   }
 
   isWriting(name: string): boolean {
@@ -160,7 +172,8 @@ export class JobRunner {
     this.#hangUp = broken.resolve;
     this.#report = () => {
       const jobs = [...this.#jobs.values()].map(({ status }) => status);
-      calls.ask(id, 'ReportJobs', { abilities: this.abilities, jobs }).catch(broken.reject);
+      const copies = this.isOld ? [] : this.#copies();
+      calls.ask(id, 'ReportJobs', { abilities: this.abilities, jobs, copies }).catch(broken.reject);
     };
     const follow = async (): Promise<void> => {
       for (;;) {
@@ -180,6 +193,19 @@ export class JobRunner {
       this.#report = () => undefined;
       void lists.cancel();
     }
+  }
+
+  #copies(): HeldCopy[] {
+    return Array.from(this.directories, ([key, { capturedAt, stamp }]) => {
+      const [name = '', directory = ''] = key.split('.skein-');
+      return { name, directory, capturedAt, stamp, bytes: 1, verified: true };
+    });
+  }
+
+  #whyNotChanged({ volumes }: VolumeJob): string | undefined {
+    const isKnown = ({ name, directory, history }: JobVolume): boolean =>
+      !history || isKnownCopy(history, this.directories.get(keyOf(name, directory))?.stamp);
+    return this.isOld || volumes.every(isKnown) ? undefined : 'it holds an unknown copy';
   }
 
   #begin(job: VolumeJob): Running {
@@ -232,7 +258,7 @@ export class JobRunner {
 
   #work(running: Running): void {
     const { job } = running;
-    const error = this.failure(job) ?? this.#whyNotSent(job);
+    const error = this.failure(job) ?? this.#whyNotSent(job) ?? this.#whyNotChanged(job);
     if (error !== undefined) return end(running, { state: FAILED, error });
     const kind = job.work?.case;
     if (kind === 'send') return;
@@ -251,7 +277,7 @@ export class JobRunner {
     const filled = job.volumes.filter(({ name, directory, asideDirectory }) =>
       this.directories.has(keyOf(name, kind === 'swap' ? asideDirectory : directory)),
     );
-    end(running, { state: DONE, filled: filled.map(({ recordId }) => ({ recordId, bytes: 1 })) });
+    end(running, { state: DONE, filled: filled.map(filledOf) });
   }
 
   #pull(running: Running, tasks: readonly Task[]): void {
@@ -279,7 +305,13 @@ export class JobRunner {
     end(running, {
       state: DONE,
       filled: volumes.flatMap(({ recordId, name, directory }) =>
-        isSound(find(name, directory)) ? { recordId, bytes: 1 } : [],
+        isSound(find(name, directory))
+          ? {
+              recordId,
+              bytes: 1,
+              dataAt: this.isOld ? undefined : find(name, directory).capturedAt,
+            }
+          : [],
       ),
       changedIds: volumes.flatMap(({ recordId, name, directory }) =>
         isChanged(find(name, directory)) ? recordId : [],
@@ -347,12 +379,19 @@ export class JobRunner {
     if (isDone)
       end(running, {
         state: DONE,
-        filled: job.volumes.map(({ recordId }) => ({ recordId, bytes: 1 })),
+        filled: job.volumes.map(filledOf),
       });
-    for (const [at, { name, directory, storage }] of job.volumes.entries()) {
+    const isCapture = job.work?.case === 'receive' && job.work.value.kind === TransferKind.CAPTURE;
+    const capturedAt = isCapture ? running.status.capturedAt : undefined;
+    for (const [at, { name, directory, storage, stamp }] of job.volumes.entries()) {
       this.#place(keyOf(name, directory), (storage || this.storageOf(name)) === POOL);
       const content = isDone
-        ? { data: payload[at] ?? TORN, sealed: running.status }
+        ? {
+            data: payload[at] ?? TORN,
+            sealed: running.status,
+            capturedAt,
+            stamp: this.isOld ? undefined : stamp,
+          }
         : { data: TORN };
       this.directories.set(keyOf(name, directory), content);
     }

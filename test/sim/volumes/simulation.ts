@@ -14,7 +14,7 @@ import { EPOCH_MS, errorOf, World } from '../world.ts';
 import { Application } from './application.ts';
 import { type Options, VolumeCluster } from './cluster.ts';
 import type { SimulatedEngine } from './engine.ts';
-import { checkSingleWriter, LastWrites } from './invariants.ts';
+import { checkSingleWriter, forbidUnknownCopies, LastWrites } from './invariants.ts';
 import { JobRunner } from './job-runner.ts';
 import { Operator } from './operator.ts';
 
@@ -90,6 +90,7 @@ class Run {
     const count = (what: string): void => this.#count(what);
     this.#application = hasApplication(seed) ? new Application(cluster, random, count) : undefined;
     const lastWrites = new LastWrites(cluster, this.#application ? [] : TRACKED);
+    forbidUnknownCopies(cluster);
     this.#operator = new Operator(cluster, lastWrites, count);
     for (const engine of seed % PLAIN_EVERY === 0n ? [] : cluster.engines)
       this.#runners.set(engine.id, new JobRunner(cluster, engine, this.#runners));

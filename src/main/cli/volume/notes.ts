@@ -6,6 +6,7 @@ import {
   doubtText,
   unconfirmedDoubt,
 } from '../../../shared/model/data/volume-place.ts';
+import { millisOf, secondText } from '../../../shared/model/time.ts';
 import { directoryVolumeName } from '../../../shared/model/data/volumes.ts';
 import { type NamedVolume, NamedVolumeStatus } from '../../../shared/wire/gen/volumes.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
@@ -69,6 +70,18 @@ export function workNotes(
       .filter((text) => failoverObstacle?.error.includes(text) !== true)
       .map((text) => `the tasks of volume ${name} could not start on its standby: ${text}`),
     ...(failover ? [`volume ${name} ${failoverReport(record, failover, all)}`] : []),
+    ...record.setAside
+      .filter(
+        ({ epoch, replacedBy, writtenAt }) =>
+          epoch === record.epoch - 1 &&
+          replacedBy !== undefined &&
+          millisOf(writtenAt) > millisOf(replacedBy),
+      )
+      .map(({ directory, replacedBy, writtenAt }) => ({
+        note:
+          `volume ${name} has failed over to a copy of ${secondText(millisOf(replacedBy))}, but its old node's data has writes until ` +
+          `${secondText(millisOf(writtenAt))}. To return to that data, run "skein volume revert ${directoryVolumeName(name, directory)}"`,
+      })),
   ];
 }
 

@@ -1,6 +1,7 @@
 /** `skein volume confirm`. */
 import { Flags } from '@oclif/core';
 import { requireFeature } from '../../../shared/client/features.ts';
+import { unknownCopiesOf } from '../../../shared/model/data/unknown-copies.ts';
 import { divergedDoubt } from '../../../shared/model/data/volume-place.ts';
 import type { NamedVolume } from '../../../shared/wire/gen/volumes.ts';
 import { ClientCommand } from '../../cli/base-commands/client-command.ts';
@@ -13,7 +14,9 @@ import { referenceOf } from '../../../shared/model/data/volume-reference.ts';
 
 const isInDoubt = ({ record }: NamedVolume): boolean =>
   record !== undefined &&
-  (record.unconfirmed !== undefined || divergedDoubt(record, () => []) !== undefined);
+  (record.unconfirmed !== undefined ||
+    unknownCopiesOf(record).length > 0 ||
+    divergedDoubt(record, () => []) !== undefined);
 
 const consequenceOf = ({ name, hostname }: NamedVolume): string =>
   hostname === ''
@@ -26,7 +29,7 @@ export class VolumeConfirmCommand extends ClientCommand {
   static override description =
     'After "skein cluster restore", tasks wait until every node that could have newer data has reported. This ' +
     'command ends that wait. It also accepts a volume whose task has started without its data, or whose newer ' +
-    'data was found on another node, and closes the problem that reports an automatic failover. No data is changed, and no task is stopped.';
+    'data was found on another node, and closes the problems that report an automatic failover or an unknown standby copy. No data is changed, and no task is stopped.';
 
   static override examples = [
     '<%= config.bin %> <%= command.id %> shop_data',

@@ -2,7 +2,11 @@
 import { Flags } from '@oclif/core';
 import { requireFeature } from '../../../shared/client/features.ts';
 import { findLiveNode } from '../../../shared/client/lookup.ts';
-import { dataOfStack, mismatchSentences } from '../../../shared/model/data/failover-mismatch.ts';
+import {
+  dataOfStack,
+  mismatchSentences,
+  newerBackupSentences,
+} from '../../../shared/model/data/failover-mismatch.ts';
 import { referenceOf } from '../../../shared/model/data/volume-reference.ts';
 import type { VolumeRecord } from '../../../shared/wire/gen/volume_records.ts';
 import { millisOf } from '../../../shared/model/time.ts';
@@ -62,7 +66,7 @@ export class VolumeFailoverCommand extends ClientCommand {
       const request = { id: volume.id, nodeId };
       const plan = await cluster.volumes.FailOver({ ...request, dryRun: true });
       const all = await listVolumes(cluster);
-      const warnings = [...undoWarnings(volume, all, plan), ...mismatchWarnings(volume, all, plan)];
+      const warnings = [...copyWarnings(volume, all, plan), ...mismatchWarnings(volume, all, plan)];
       const loss = [lossText(volume, plan, Date.now()), ...warnings].join(' ');
       const isJson = flags.format === 'json';
       if (flags['dry-run']) return this.print(isJson ? planJson(plan) : loss);
@@ -100,14 +104,18 @@ const planJson = (plan: FailOverVolumeResponse): string =>
     startProblem: plan.startProblem,
   });
 
-const undoWarnings = (
+/** The restores that the failover undoes, and the backups that would lose less. */
+const copyWarnings = (
   { hostname }: NamedVolume,
   volumes: readonly NamedVolume[],
-  { names, source }: FailOverVolumeResponse,
+  { names, source, dataAt }: FailOverVolumeResponse,
 ): readonly string[] =>
   volumes
     .filter((each) => each.hostname === hostname && names.includes(each.name))
-    .map(({ record }) => (record === undefined ? '' : undoWarning(record, source?.nodeId)))
+    .flatMap(({ name, record, backupAt }) => [
+      record === undefined ? '' : undoWarning(record, source?.nodeId),
+      ...newerBackupSentences(name, { backupAt, dataAt }),
+    ])
     .filter((warning) => warning !== '')
     .map((warning) => `${warning}.`);
 
@@ -147,7 +155,7 @@ function lossText(
     ...(status === NamedVolumeStatus.NODE_DOWN
       ? [
           `If node ${hostname} is only cut off, its tasks keep writing until it reconnects; power it off first.`,
-          'When it returns, its data is set aside.',
+          'When it returns, or you accept its refused disk, its data is set aside. "skein volume ls" then says if that is newer than the copy.',
         ]
       : []),
     ...uncopiedNames.map(

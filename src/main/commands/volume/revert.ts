@@ -40,7 +40,9 @@ function findSetAside(volumes: readonly NamedVolume[], reference: string): Found
 }
 
 function consequenceOf({ data }: Found, { names, unchangedNames }: RevertVolumeResponse): string {
-  const at = new Date(millisOf(data.at)).toISOString();
+  const at = new Date(
+    millisOf(data.replacedBy === undefined ? data.at : (data.writtenAt ?? data.at)),
+  ).toISOString();
   return [
     `The tasks of ${names.join(', ')} will restart with the data of ${at} from node ` +
       `${data.place?.hostname ?? ''} (set aside: ${reasonText(data)}). The present data is set aside in turn.`,

@@ -452,7 +452,7 @@ test('[PRB26] a down node is the cause of what needs it, but never of a loss, an
   shop.setState('n1', DOWN);
   await shop.pass(1000);
   const never =
-    /^(backup-|drill-|data-|volume-)|certificate|^(port-exposed|plain-tunnels|fenced|failover-blocked|failed-over|files-replaced)$/;
+    /^(backup-|drill-|data-|volume-)|certificate|^(port-exposed|plain-tunnels|fenced|failover-blocked|failed-over|files-replaced|unknown-copy)$/;
   const node = Problem.create({
     key: 'node-down/node/n1',
     code: 'node-down',

@@ -3,6 +3,7 @@ import { deepEqual } from '../../../shared/kit/deep-equal.ts';
 import { timestampOf } from '../../../shared/model/time.ts';
 import type { Node, Service } from '../../../shared/wire/gen/objects.ts';
 import {
+  CopyHistory,
   VolumeDiscard,
   type VolumeFailoverSettings,
   VolumeMode,
@@ -24,6 +25,9 @@ export const volumeRecords = new RecordKind('volume', VolumeRecord, ({ name }) =
 export const volumePolicies = new RecordKind('volume-policy', VolumePolicy, ({ name }) => name);
 
 export const volumeDiscards = new RecordKind('volume-discard', VolumeDiscard, ({ name }) => name);
+
+/** At most one for a name. */
+export const copyHistories = new RecordKind('copy-history', CopyHistory, ({ name }) => name);
 
 /** Former homes that a record lists. */
 const FORMER_HOMES_MAX = 8;

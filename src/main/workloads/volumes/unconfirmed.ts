@@ -3,6 +3,7 @@ import type { Env } from '../../../shared/kit/env.ts';
 import { deepEqual } from '../../../shared/kit/deep-equal.ts';
 import { RUNTIME_DEFAULT, RUNTIME_PLUGIN } from '../../../shared/model/nodes/plugins.ts';
 import { millisOf, timestampOf } from '../../../shared/model/time.ts';
+import { decided } from '../../../shared/model/data/unknown-copies.ts';
 import { isAbsentAtHome } from '../../../shared/model/data/volume-place.ts';
 import { isSticky } from '../../../shared/model/data/volumes.ts';
 import { failedPrecondition } from '../../../shared/rpc/refusals.ts';
@@ -150,6 +151,7 @@ export function confirmPlace(tx: Transaction, id: string): void {
     leftBehind: false,
     refilledAt: undefined,
     failedOver: undefined,
+    setAside: decided(record.setAside),
   };
   if (!deepEqual(next, record)) volumeRecords.update(tx, id, next);
 }

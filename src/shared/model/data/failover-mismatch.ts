@@ -2,8 +2,8 @@
 import { shellQuote } from '../../kit/shell-quote.ts';
 import type { AutomaticFailover, VolumeRecord } from '../../wire/gen/volume_records.ts';
 import { type KnownVolume, restoreAdvice } from './restore-advice.ts';
-import { millisOf } from '../time.ts';
-import { failedOverText } from './volume-failover.ts';
+import { millisOf, secondText } from '../time.ts';
+import { failedOverText, isNewerBackup } from './volume-failover.ts';
 import { referenceOf } from './volume-reference.ts';
 
 /** The stack's volumes that are in use and hold more than sent files. */
@@ -45,6 +45,18 @@ export function mismatchSentences(
   ];
 }
 
+/** Empty unless the volume has a backup that is newer than the copy of a failover. */
+export function newerBackupSentences(
+  name: string,
+  { backupAt, dataAt }: Pick<AutomaticFailover, 'backupAt' | 'dataAt'>,
+): readonly string[] {
+  if (!isNewerBackup(backupAt, dataAt)) return [];
+  return [
+    `The backup of ${name} from ${secondText(millisOf(backupAt))} is newer than the copy: ` +
+      `find its ID with "skein backup ls ${name}", and use it with "skein backup restore ${name} --id ID"`,
+  ];
+}
+
 /** What an automatic failover has done to the volume and its stack. */
 export function failoverReport(
   record: VolumeRecord,
@@ -56,5 +68,7 @@ export function failoverReport(
     (millisOf(failedOver?.at) >= copyMs && millisOf(failedOver?.dataAt) <= copyMs) ||
     rewinds.some(({ at, to }) => millisOf(at) > doneMs && millisOf(to) < doneMs);
   const sentences = mismatchSentences(record, all, (other) => other === record || wentBack(other));
-  return [failedOverText(done), ...sentences].join('. ');
+  return [failedOverText(done), ...newerBackupSentences(record.name, done), ...sentences].join(
+    '. ',
+  );
 }

@@ -70,6 +70,7 @@ const CLASSES = {
   'copy-partial': ORDINARY,
   'copy-failed': SYMPTOM,
   'copy-overdue': SYMPTOM,
+  'unknown-copy': ORDINARY,
   'standby-unusable': SYMPTOM,
   'failover-unready': SYMPTOM,
   'failover-blocked': ORDINARY,

@@ -3791,6 +3791,8 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['spare_directory', 'spareDirectory', 45, 'string', 'optional'],
     ['no_pause', 'noPause', 35, 'bool', 'optional'],
     ['storage', 'storage', 140, 'skein.v1.VolumeStorage', 'optional'],
+    ['history', 'history', 46, 'skein.v1.CopyHistory', 'optional'],
+    ['stamp', 'stamp', 47, 'skein.v1.CopyStamp', 'optional'],
   ],
   'skein.v1.VolumePeer': [
     ['node_id', 'nodeId', 1, 'string', 'optional'],
@@ -3860,6 +3862,15 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
   'skein.v1.FilledDirectory': [
     ['record_id', 'recordId', 1, 'string', 'optional'],
     ['bytes', 'bytes', 2, 'uint64', 'optional'],
+    ['data_at', 'dataAt', 3, 'google.protobuf.Timestamp', 'optional'],
+  ],
+  'skein.v1.HeldCopy': [
+    ['name', 'name', 1, 'string', 'optional'],
+    ['directory', 'directory', 2, 'string', 'optional'],
+    ['captured_at', 'capturedAt', 3, 'google.protobuf.Timestamp', 'optional'],
+    ['bytes', 'bytes', 4, 'uint64', 'optional'],
+    ['verified', 'verified', 5, 'bool', 'optional'],
+    ['stamp', 'stamp', 6, 'skein.v1.CopyStamp', 'optional'],
   ],
   'skein.v1.ProgramStatus': [
     ['name', 'name', 1, 'string', 'optional'],
@@ -3900,6 +3911,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['jobs', 'jobs', 2, 'skein.v1.VolumeJobStatus', 'repeated'],
     ['sizes', 'sizes', 3, 'skein.v1.MeasuredVolume', 'repeated'],
     ['captures', 'captures', 35, 'skein.v1.VolumeCaptures', 'repeated'],
+    ['copies', 'copies', 36, 'skein.v1.HeldCopy', 'repeated'],
   ],
   'skein.v1.ReportVolumeJobsResponse': [],
   'skein.v1.HurryCopiesRequest': [['since', 'since', 1, 'google.protobuf.Timestamp', 'optional']],
@@ -4016,6 +4028,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['to', 'to', 2, 'skein.v1.VolumePlace', 'optional'],
     ['data_at', 'dataAt', 3, 'google.protobuf.Timestamp', 'optional'],
     ['at', 'at', 4, 'google.protobuf.Timestamp', 'optional'],
+    ['backup_at', 'backupAt', 5, 'google.protobuf.Timestamp', 'optional'],
   ],
   'skein.v1.VolumeOperation': [
     ['id', 'id', 1, 'string', 'optional'],
@@ -4107,6 +4120,22 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['bytes', 'bytes', 7, 'uint64', 'optional'],
     ['storage', 'storage', 140, 'skein.v1.VolumeStorage', 'optional'],
   ],
+  'skein.v1.CopyHistory': [
+    ['name', 'name', 1, 'string', 'optional'],
+    ['standbys', 'standbys', 2, 'skein.v1.StartedCopies', 'repeated'],
+    ['orphans', 'orphans', 3, 'skein.v1.SetAsideData', 'repeated'],
+  ],
+  'skein.v1.StartedCopies': [
+    ['node_id', 'nodeId', 1, 'string', 'optional'],
+    ['settled', 'settled', 2, 'uint64', 'optional'],
+    ['run_ids', 'runIds', 3, 'string', 'repeated'],
+  ],
+  'skein.v1.CopyStamp': [
+    ['node_id', 'nodeId', 1, 'string', 'optional'],
+    ['number', 'number', 2, 'uint64', 'optional'],
+    ['run_id', 'runId', 3, 'string', 'optional'],
+    ['epoch', 'epoch', 4, 'uint64', 'optional'],
+  ],
   'skein.v1.VolumeFailure': [
     ['error', 'error', 1, 'string', 'optional'],
     ['since', 'since', 2, 'google.protobuf.Timestamp', 'optional'],
@@ -4122,6 +4151,8 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['pending', 'pending', 6, 'bool', 'optional'],
     ['epoch', 'epoch', 7, 'uint64', 'optional'],
     ['round', 'round', 8, 'uint32', 'optional'],
+    ['replaced_by', 'replacedBy', 9, 'google.protobuf.Timestamp', 'optional'],
+    ['written_at', 'writtenAt', 10, 'google.protobuf.Timestamp', 'optional'],
   ],
   'skein.v1.VolumeDiscard': [
     ['node_id', 'nodeId', 1, 'string', 'optional'],
@@ -4610,6 +4641,7 @@ export const ENUMS: Readonly<Record<string, Readonly<Record<string, number>>>> =
     NAMESAKE: 3,
     LAST_COPY: 4,
     REVERT: 5,
+    UNKNOWN_COPY: 6,
   },
   'skein.v1.NamedVolume.Status': {
     UNTRACKED: 0,

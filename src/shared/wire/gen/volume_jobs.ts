@@ -10,7 +10,7 @@ import {
 } from '../runtime.ts';
 import { Task } from './objects.ts';
 import { Duration, Timestamp } from './well-known.ts';
-import { VolumeStorage } from './volume_records.ts';
+import { CopyHistory, CopyStamp, VolumeStorage } from './volume_records.ts';
 
 export const TransferKind = {
   LIVE: 0,
@@ -227,9 +227,11 @@ export type JobVolume = {
   readonly spareDirectory: string;
   readonly noPause: boolean;
   readonly storage: VolumeStorage;
+  readonly history: CopyHistory | undefined;
+  readonly stamp: CopyStamp | undefined;
 };
 
-const KNOWN_JobVolume: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8, 45, 35, 140]);
+const KNOWN_JobVolume: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8, 45, 35, 140, 46, 47]);
 export const JobVolume: Codec<JobVolume> = {
   name: 'skein.v1.JobVolume',
   create(init: Init<JobVolume> = {}): JobVolume {
@@ -245,14 +247,29 @@ export const JobVolume: Codec<JobVolume> = {
       spareDirectory: init.spareDirectory ?? '',
       noPause: init.noPause ?? false,
       storage: init.storage ?? 0,
+      history: init.history === undefined ? undefined : CopyHistory.create(init.history),
+      stamp: init.stamp === undefined ? undefined : CopyStamp.create(init.stamp),
     };
   },
   encode: (message) => encodeWith(JobVolume.write, message),
   decode: (bytes) => decodeWith('skein.v1.JobVolume', JobVolume.read, bytes),
   write(w: Writer, m: JobVolume): void {
+    let mark = 0;
     if (m.storage !== 0) {
       w.signed(m.storage);
       w.varint(1120);
+    }
+    if (m.stamp !== undefined) {
+      mark = w.length;
+      CopyStamp.write(w, m.stamp);
+      w.close(mark);
+      w.varint(378);
+    }
+    if (m.history !== undefined) {
+      mark = w.length;
+      CopyHistory.write(w, m.history);
+      w.close(mark);
+      w.varint(370);
     }
     if (m.spareDirectory !== '') {
       w.string(m.spareDirectory);
@@ -296,6 +313,7 @@ export const JobVolume: Codec<JobVolume> = {
     }
   },
   read(r: Reader, end: number): JobVolume {
+    let inner = 0;
     let _recordId: string = '';
     let _name: string = '';
     let _epoch: number = 0;
@@ -307,6 +325,8 @@ export const JobVolume: Codec<JobVolume> = {
     let _spareDirectory: string = '';
     let _noPause: boolean = false;
     let _storage: VolumeStorage = 0;
+    let _history: CopyHistory | undefined;
+    let _stamp: CopyStamp | undefined;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -343,6 +363,14 @@ export const JobVolume: Codec<JobVolume> = {
         case 1120:
           _storage = r.int32() as VolumeStorage;
           break;
+        case 370:
+          _history = CopyHistory.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
+        case 378:
+          _stamp = CopyStamp.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
         default:
           r.skip(tag, KNOWN_JobVolume);
       }
@@ -359,6 +387,8 @@ export const JobVolume: Codec<JobVolume> = {
       spareDirectory: _spareDirectory,
       noPause: _noPause,
       storage: _storage,
+      history: _history,
+      stamp: _stamp,
     };
   },
 };
@@ -1316,20 +1346,29 @@ export const SpareCopy: Codec<SpareCopy> = {
 export type FilledDirectory = {
   readonly recordId: string;
   readonly bytes: number;
+  readonly dataAt: Timestamp | undefined;
 };
 
-const KNOWN_FilledDirectory: ReadonlySet<number> = new Set([1, 2]);
+const KNOWN_FilledDirectory: ReadonlySet<number> = new Set([1, 2, 3]);
 export const FilledDirectory: Codec<FilledDirectory> = {
   name: 'skein.v1.FilledDirectory',
   create(init: Init<FilledDirectory> = {}): FilledDirectory {
     return {
       recordId: init.recordId ?? '',
       bytes: init.bytes ?? 0,
+      dataAt: init.dataAt === undefined ? undefined : Timestamp.create(init.dataAt),
     };
   },
   encode: (message) => encodeWith(FilledDirectory.write, message),
   decode: (bytes) => decodeWith('skein.v1.FilledDirectory', FilledDirectory.read, bytes),
   write(w: Writer, m: FilledDirectory): void {
+    let mark = 0;
+    if (m.dataAt !== undefined) {
+      mark = w.length;
+      Timestamp.write(w, m.dataAt);
+      w.close(mark);
+      w.varint(26);
+    }
     if (m.bytes !== 0) {
       w.varint(m.bytes);
       w.varint(16);
@@ -1340,8 +1379,10 @@ export const FilledDirectory: Codec<FilledDirectory> = {
     }
   },
   read(r: Reader, end: number): FilledDirectory {
+    let inner = 0;
     let _recordId: string = '';
     let _bytes: number = 0;
+    let _dataAt: Timestamp | undefined;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -1351,6 +1392,10 @@ export const FilledDirectory: Codec<FilledDirectory> = {
         case 16:
           _bytes = r.varint();
           break;
+        case 26:
+          _dataAt = Timestamp.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
         default:
           r.skip(tag, KNOWN_FilledDirectory);
       }
@@ -1358,6 +1403,108 @@ export const FilledDirectory: Codec<FilledDirectory> = {
     return {
       recordId: _recordId,
       bytes: _bytes,
+      dataAt: _dataAt,
+    };
+  },
+};
+
+export type HeldCopy = {
+  readonly name: string;
+  readonly directory: string;
+  readonly capturedAt: Timestamp | undefined;
+  readonly bytes: number;
+  readonly verified: boolean;
+  readonly stamp: CopyStamp | undefined;
+};
+
+const KNOWN_HeldCopy: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6]);
+export const HeldCopy: Codec<HeldCopy> = {
+  name: 'skein.v1.HeldCopy',
+  create(init: Init<HeldCopy> = {}): HeldCopy {
+    return {
+      name: init.name ?? '',
+      directory: init.directory ?? '',
+      capturedAt: init.capturedAt === undefined ? undefined : Timestamp.create(init.capturedAt),
+      bytes: init.bytes ?? 0,
+      verified: init.verified ?? false,
+      stamp: init.stamp === undefined ? undefined : CopyStamp.create(init.stamp),
+    };
+  },
+  encode: (message) => encodeWith(HeldCopy.write, message),
+  decode: (bytes) => decodeWith('skein.v1.HeldCopy', HeldCopy.read, bytes),
+  write(w: Writer, m: HeldCopy): void {
+    let mark = 0;
+    if (m.stamp !== undefined) {
+      mark = w.length;
+      CopyStamp.write(w, m.stamp);
+      w.close(mark);
+      w.varint(50);
+    }
+    if (m.verified !== false) {
+      w.bool(m.verified);
+      w.varint(40);
+    }
+    if (m.bytes !== 0) {
+      w.varint(m.bytes);
+      w.varint(32);
+    }
+    if (m.capturedAt !== undefined) {
+      mark = w.length;
+      Timestamp.write(w, m.capturedAt);
+      w.close(mark);
+      w.varint(26);
+    }
+    if (m.directory !== '') {
+      w.string(m.directory);
+      w.varint(18);
+    }
+    if (m.name !== '') {
+      w.string(m.name);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): HeldCopy {
+    let inner = 0;
+    let _name: string = '';
+    let _directory: string = '';
+    let _capturedAt: Timestamp | undefined;
+    let _bytes: number = 0;
+    let _verified: boolean = false;
+    let _stamp: CopyStamp | undefined;
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _name = r.string();
+          break;
+        case 18:
+          _directory = r.string();
+          break;
+        case 26:
+          _capturedAt = Timestamp.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
+        case 32:
+          _bytes = r.varint();
+          break;
+        case 40:
+          _verified = r.bool();
+          break;
+        case 50:
+          _stamp = CopyStamp.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
+        default:
+          r.skip(tag, KNOWN_HeldCopy);
+      }
+    }
+    return {
+      name: _name,
+      directory: _directory,
+      capturedAt: _capturedAt,
+      bytes: _bytes,
+      verified: _verified,
+      stamp: _stamp,
     };
   },
 };
@@ -1766,9 +1913,10 @@ export type ReportVolumeJobsRequest = {
   readonly jobs: readonly VolumeJobStatus[];
   readonly sizes: readonly MeasuredVolume[];
   readonly captures: readonly VolumeCaptures[];
+  readonly copies: readonly HeldCopy[];
 };
 
-const KNOWN_ReportVolumeJobsRequest: ReadonlySet<number> = new Set([1, 2, 3, 35]);
+const KNOWN_ReportVolumeJobsRequest: ReadonlySet<number> = new Set([1, 2, 3, 35, 36]);
 export const ReportVolumeJobsRequest: Codec<ReportVolumeJobsRequest> = {
   name: 'skein.v1.ReportVolumeJobsRequest',
   create(init: Init<ReportVolumeJobsRequest> = {}): ReportVolumeJobsRequest {
@@ -1777,6 +1925,7 @@ export const ReportVolumeJobsRequest: Codec<ReportVolumeJobsRequest> = {
       jobs: (init.jobs ?? []).map((v) => VolumeJobStatus.create(v)),
       sizes: (init.sizes ?? []).map((v) => MeasuredVolume.create(v)),
       captures: (init.captures ?? []).map((v) => VolumeCaptures.create(v)),
+      copies: (init.copies ?? []).map((v) => HeldCopy.create(v)),
     };
   },
   encode: (message) => encodeWith(ReportVolumeJobsRequest.write, message),
@@ -1784,6 +1933,12 @@ export const ReportVolumeJobsRequest: Codec<ReportVolumeJobsRequest> = {
     decodeWith('skein.v1.ReportVolumeJobsRequest', ReportVolumeJobsRequest.read, bytes),
   write(w: Writer, m: ReportVolumeJobsRequest): void {
     let mark = 0;
+    for (let i = m.copies.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      HeldCopy.write(w, m.copies[i]!);
+      w.close(mark);
+      w.varint(290);
+    }
     for (let i = m.captures.length - 1; i >= 0; i -= 1) {
       mark = w.length;
       VolumeCaptures.write(w, m.captures[i]!);
@@ -1815,6 +1970,7 @@ export const ReportVolumeJobsRequest: Codec<ReportVolumeJobsRequest> = {
     const _jobs: VolumeJobStatus[] = [];
     const _sizes: MeasuredVolume[] = [];
     const _captures: VolumeCaptures[] = [];
+    const _copies: HeldCopy[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -1834,6 +1990,10 @@ export const ReportVolumeJobsRequest: Codec<ReportVolumeJobsRequest> = {
           _captures.push(VolumeCaptures.read(r, (inner = r.nested(end))));
           r.leave(inner);
           break;
+        case 290:
+          _copies.push(HeldCopy.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
         default:
           r.skip(tag, KNOWN_ReportVolumeJobsRequest);
       }
@@ -1843,6 +2003,7 @@ export const ReportVolumeJobsRequest: Codec<ReportVolumeJobsRequest> = {
       jobs: _jobs,
       sizes: _sizes,
       captures: _captures,
+      copies: _copies,
     };
   },
 };

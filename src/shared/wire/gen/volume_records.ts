@@ -69,6 +69,7 @@ export const SetAsideDataReason = {
   NAMESAKE: 3,
   LAST_COPY: 4,
   REVERT: 5,
+  UNKNOWN_COPY: 6,
 } as const;
 export type SetAsideDataReason = (typeof SetAsideDataReason)[keyof typeof SetAsideDataReason];
 
@@ -948,9 +949,10 @@ export type AutomaticFailover = {
   readonly to: VolumePlace | undefined;
   readonly dataAt: Timestamp | undefined;
   readonly at: Timestamp | undefined;
+  readonly backupAt: Timestamp | undefined;
 };
 
-const KNOWN_AutomaticFailover: ReadonlySet<number> = new Set([1, 2, 3, 4]);
+const KNOWN_AutomaticFailover: ReadonlySet<number> = new Set([1, 2, 3, 4, 5]);
 export const AutomaticFailover: Codec<AutomaticFailover> = {
   name: 'skein.v1.AutomaticFailover',
   create(init: Init<AutomaticFailover> = {}): AutomaticFailover {
@@ -959,12 +961,19 @@ export const AutomaticFailover: Codec<AutomaticFailover> = {
       to: init.to === undefined ? undefined : VolumePlace.create(init.to),
       dataAt: init.dataAt === undefined ? undefined : Timestamp.create(init.dataAt),
       at: init.at === undefined ? undefined : Timestamp.create(init.at),
+      backupAt: init.backupAt === undefined ? undefined : Timestamp.create(init.backupAt),
     };
   },
   encode: (message) => encodeWith(AutomaticFailover.write, message),
   decode: (bytes) => decodeWith('skein.v1.AutomaticFailover', AutomaticFailover.read, bytes),
   write(w: Writer, m: AutomaticFailover): void {
     let mark = 0;
+    if (m.backupAt !== undefined) {
+      mark = w.length;
+      Timestamp.write(w, m.backupAt);
+      w.close(mark);
+      w.varint(42);
+    }
     if (m.at !== undefined) {
       mark = w.length;
       Timestamp.write(w, m.at);
@@ -996,6 +1005,7 @@ export const AutomaticFailover: Codec<AutomaticFailover> = {
     let _to: VolumePlace | undefined;
     let _dataAt: Timestamp | undefined;
     let _at: Timestamp | undefined;
+    let _backupAt: Timestamp | undefined;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -1015,6 +1025,10 @@ export const AutomaticFailover: Codec<AutomaticFailover> = {
           _at = Timestamp.read(r, (inner = r.nested(end)));
           r.leave(inner);
           break;
+        case 42:
+          _backupAt = Timestamp.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
         default:
           r.skip(tag, KNOWN_AutomaticFailover);
       }
@@ -1024,6 +1038,7 @@ export const AutomaticFailover: Codec<AutomaticFailover> = {
       to: _to,
       dataAt: _dataAt,
       at: _at,
+      backupAt: _backupAt,
     };
   },
 };
@@ -2150,6 +2165,205 @@ export const VolumeCopyRun: Codec<VolumeCopyRun> = {
   },
 };
 
+export type CopyHistory = {
+  readonly name: string;
+  readonly standbys: readonly StartedCopies[];
+  readonly orphans: readonly SetAsideData[];
+};
+
+const KNOWN_CopyHistory: ReadonlySet<number> = new Set([1, 2, 3]);
+export const CopyHistory: Codec<CopyHistory> = {
+  name: 'skein.v1.CopyHistory',
+  create(init: Init<CopyHistory> = {}): CopyHistory {
+    return {
+      name: init.name ?? '',
+      standbys: (init.standbys ?? []).map((v) => StartedCopies.create(v)),
+      orphans: (init.orphans ?? []).map((v) => SetAsideData.create(v)),
+    };
+  },
+  encode: (message) => encodeWith(CopyHistory.write, message),
+  decode: (bytes) => decodeWith('skein.v1.CopyHistory', CopyHistory.read, bytes),
+  write(w: Writer, m: CopyHistory): void {
+    let mark = 0;
+    for (let i = m.orphans.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      SetAsideData.write(w, m.orphans[i]!);
+      w.close(mark);
+      w.varint(26);
+    }
+    for (let i = m.standbys.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      StartedCopies.write(w, m.standbys[i]!);
+      w.close(mark);
+      w.varint(18);
+    }
+    if (m.name !== '') {
+      w.string(m.name);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): CopyHistory {
+    let inner = 0;
+    let _name: string = '';
+    const _standbys: StartedCopies[] = [];
+    const _orphans: SetAsideData[] = [];
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _name = r.string();
+          break;
+        case 18:
+          _standbys.push(StartedCopies.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
+        case 26:
+          _orphans.push(SetAsideData.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
+        default:
+          r.skip(tag, KNOWN_CopyHistory);
+      }
+    }
+    return {
+      name: _name,
+      standbys: _standbys,
+      orphans: _orphans,
+    };
+  },
+};
+
+export type StartedCopies = {
+  readonly nodeId: string;
+  readonly settled: number;
+  readonly runIds: readonly string[];
+};
+
+const KNOWN_StartedCopies: ReadonlySet<number> = new Set([1, 2, 3]);
+export const StartedCopies: Codec<StartedCopies> = {
+  name: 'skein.v1.StartedCopies',
+  create(init: Init<StartedCopies> = {}): StartedCopies {
+    return {
+      nodeId: init.nodeId ?? '',
+      settled: init.settled ?? 0,
+      runIds: [...(init.runIds ?? [])],
+    };
+  },
+  encode: (message) => encodeWith(StartedCopies.write, message),
+  decode: (bytes) => decodeWith('skein.v1.StartedCopies', StartedCopies.read, bytes),
+  write(w: Writer, m: StartedCopies): void {
+    for (let i = m.runIds.length - 1; i >= 0; i -= 1) {
+      w.string(m.runIds[i]!);
+      w.varint(26);
+    }
+    if (m.settled !== 0) {
+      w.varint(m.settled);
+      w.varint(16);
+    }
+    if (m.nodeId !== '') {
+      w.string(m.nodeId);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): StartedCopies {
+    let _nodeId: string = '';
+    let _settled: number = 0;
+    const _runIds: string[] = [];
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _nodeId = r.string();
+          break;
+        case 16:
+          _settled = r.varint();
+          break;
+        case 26:
+          _runIds.push(r.string());
+          break;
+        default:
+          r.skip(tag, KNOWN_StartedCopies);
+      }
+    }
+    return {
+      nodeId: _nodeId,
+      settled: _settled,
+      runIds: _runIds,
+    };
+  },
+};
+
+export type CopyStamp = {
+  readonly nodeId: string;
+  readonly number: number;
+  readonly runId: string;
+  readonly epoch: number;
+};
+
+const KNOWN_CopyStamp: ReadonlySet<number> = new Set([1, 2, 3, 4]);
+export const CopyStamp: Codec<CopyStamp> = {
+  name: 'skein.v1.CopyStamp',
+  create(init: Init<CopyStamp> = {}): CopyStamp {
+    return {
+      nodeId: init.nodeId ?? '',
+      number: init.number ?? 0,
+      runId: init.runId ?? '',
+      epoch: init.epoch ?? 0,
+    };
+  },
+  encode: (message) => encodeWith(CopyStamp.write, message),
+  decode: (bytes) => decodeWith('skein.v1.CopyStamp', CopyStamp.read, bytes),
+  write(w: Writer, m: CopyStamp): void {
+    if (m.epoch !== 0) {
+      w.varint(m.epoch);
+      w.varint(32);
+    }
+    if (m.runId !== '') {
+      w.string(m.runId);
+      w.varint(26);
+    }
+    if (m.number !== 0) {
+      w.varint(m.number);
+      w.varint(16);
+    }
+    if (m.nodeId !== '') {
+      w.string(m.nodeId);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): CopyStamp {
+    let _nodeId: string = '';
+    let _number: number = 0;
+    let _runId: string = '';
+    let _epoch: number = 0;
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _nodeId = r.string();
+          break;
+        case 16:
+          _number = r.varint();
+          break;
+        case 26:
+          _runId = r.string();
+          break;
+        case 32:
+          _epoch = r.varint();
+          break;
+        default:
+          r.skip(tag, KNOWN_CopyStamp);
+      }
+    }
+    return {
+      nodeId: _nodeId,
+      number: _number,
+      runId: _runId,
+      epoch: _epoch,
+    };
+  },
+};
+
 export type VolumeFailure = {
   readonly error: string;
   readonly since: Timestamp | undefined;
@@ -2238,9 +2452,11 @@ export type SetAsideData = {
   readonly pending: boolean;
   readonly epoch: number;
   readonly round: number;
+  readonly replacedBy: Timestamp | undefined;
+  readonly writtenAt: Timestamp | undefined;
 };
 
-const KNOWN_SetAsideData: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8]);
+const KNOWN_SetAsideData: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8, 9, 10]);
 export const SetAsideData: Codec<SetAsideData> = {
   name: 'skein.v1.SetAsideData',
   create(init: Init<SetAsideData> = {}): SetAsideData {
@@ -2253,12 +2469,26 @@ export const SetAsideData: Codec<SetAsideData> = {
       pending: init.pending ?? false,
       epoch: init.epoch ?? 0,
       round: init.round ?? 0,
+      replacedBy: init.replacedBy === undefined ? undefined : Timestamp.create(init.replacedBy),
+      writtenAt: init.writtenAt === undefined ? undefined : Timestamp.create(init.writtenAt),
     };
   },
   encode: (message) => encodeWith(SetAsideData.write, message),
   decode: (bytes) => decodeWith('skein.v1.SetAsideData', SetAsideData.read, bytes),
   write(w: Writer, m: SetAsideData): void {
     let mark = 0;
+    if (m.writtenAt !== undefined) {
+      mark = w.length;
+      Timestamp.write(w, m.writtenAt);
+      w.close(mark);
+      w.varint(82);
+    }
+    if (m.replacedBy !== undefined) {
+      mark = w.length;
+      Timestamp.write(w, m.replacedBy);
+      w.close(mark);
+      w.varint(74);
+    }
     if (m.round !== 0) {
       w.varint(m.round);
       w.varint(64);
@@ -2306,6 +2536,8 @@ export const SetAsideData: Codec<SetAsideData> = {
     let _pending: boolean = false;
     let _epoch: number = 0;
     let _round: number = 0;
+    let _replacedBy: Timestamp | undefined;
+    let _writtenAt: Timestamp | undefined;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -2335,6 +2567,14 @@ export const SetAsideData: Codec<SetAsideData> = {
         case 64:
           _round = r.uint32();
           break;
+        case 74:
+          _replacedBy = Timestamp.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
+        case 82:
+          _writtenAt = Timestamp.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
         default:
           r.skip(tag, KNOWN_SetAsideData);
       }
@@ -2348,6 +2588,8 @@ export const SetAsideData: Codec<SetAsideData> = {
       pending: _pending,
       epoch: _epoch,
       round: _round,
+      replacedBy: _replacedBy,
+      writtenAt: _writtenAt,
     };
   },
 };

@@ -19,6 +19,7 @@ const FIXED: ReadonlyMap<string, Severity> = new Map<ProblemCode, Severity>([
   ['port-not-served', 'critical'],
   ['volume-diverged', 'critical'],
   ['volume-unconfirmed', 'critical'],
+  ['unknown-copy', 'critical'],
   ['data-left-behind', 'critical'],
   ['data-lost', 'critical'],
   ['foreign-writer', 'critical'],

@@ -1,4 +1,4 @@
-/** What becomes of a copy that a failover has found deleted or changed (VMOV22). */
+/** What becomes of a copy that a failover has found deleted, changed or of another time (VMOV22, VMOV58). */
 import { deepEqual } from '../../../../shared/kit/deep-equal.ts';
 import { millisOf, secondText, timestampOf } from '../../../../shared/model/time.ts';
 import { directoryVolumeName } from '../../../../shared/model/data/volumes.ts';
@@ -47,6 +47,30 @@ function setAsideOf({ operation, epoch }: Operated): SetAsideData {
   return SetAsideData.create({ place, directory, at, bytes, epoch, reason });
 }
 
+/** The node may have gone back to a snapshot. Its report corrects the standby's record once the operation has ended. */
+function otherTimeOf(members: readonly Member[], check: VolumeJobStatus): Damage | undefined {
+  const heldAt = (id: string) => check.filled.find(({ recordId }) => recordId === id)?.dataAt;
+  const other = members.find(
+    ({ id, value: { operation } }) =>
+      !operation.isRevert && heldAt(id) !== undefined && !deepEqual(heldAt(id), operation.dataAt),
+  );
+  if (other === undefined) return undefined;
+  const { name, operation } = other.value;
+  const advice =
+    operation.takeoverId === '' ? '. Run the command again to see what would be lost' : '';
+  return {
+    error: `the copy of ${name} on node ${operation.source?.hostname ?? ''} is from ${secondText(millisOf(heldAt(other.id)))}, not ${secondText(millisOf(operation.dataAt))}${advice}`,
+    recordOf: ({ id, value }) => ({
+      ...value,
+      setAside: value.setAside.map((data) =>
+        data.directory === value.operation.sourceDirectory
+          ? { ...data, at: heldAt(id) ?? data.at }
+          : data,
+      ),
+    }),
+  };
+}
+
 /** Undefined unless the check has ended, and has found a copy that cannot be used. */
 export function damageOf(
   members: readonly Member[],
@@ -57,7 +81,7 @@ export function damageOf(
   const isChanged = ({ id }: Member): boolean => check.changedIds.includes(id);
   const damaged = members.filter((each) => !isSound(each));
   const operation = damaged[0]?.value.operation;
-  if (operation === undefined) return undefined;
+  if (operation === undefined) return otherTimeOf(members, check);
   const olderAt = check.spares[0]?.capturedAt;
   // The volumes of a task stay of one instant.
   const hasOlder =

@@ -12,6 +12,7 @@ import {
 } from '../../../../shared/wire/gen/volume_records.ts';
 import type { Stored } from '../../../cluster/store/record-kind.ts';
 import type { TaskRow, View } from '../../../cluster/store/view.ts';
+import { backedUpAt } from '../../../workloads/volumes/backup-state.ts';
 import { isSameMachine } from '../../../workloads/volumes/machines.ts';
 import { allowsMove } from '../../../workloads/volumes/moves/begin.ts';
 import {
@@ -188,7 +189,8 @@ function transitionOf(
         view.nodes.get(home?.nodeId ?? '') !== undefined && !isSame(view, home, target);
       const isLastCopy = (operation.kind === RESTORE || operation.isRevert) && isLost(view, value);
       const record = isLastCopy ? { ...withLastCopyKept(value), operation } : value;
-      return committed(record, { leavesData, bytes: filled ?? operation.bytes, nowMs });
+      const backupAt = backedUpAt(view, member);
+      return committed(record, { leavesData, bytes: filled ?? operation.bytes, backupAt, nowMs });
     }
     case 'finish':
       return finished(value, { replacedBytes: filled, wasHome: isSame(view, from, target), nowMs });

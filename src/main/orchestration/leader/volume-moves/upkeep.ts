@@ -54,8 +54,10 @@ function tend(context: Context, volume: Volume, data: SetAsideData): Action {
   }
   const status = reports.statusOf(nodeId, setAsideJobId(id, data));
   if (status?.state === DONE) {
-    const bytes = status.filled[0]?.bytes;
-    return replace(bytes === undefined ? undefined : { ...data, pending: false, bytes });
+    const [found] = status.filled;
+    return replace(
+      found && { ...data, pending: false, bytes: found.bytes, writtenAt: found.dataAt },
+    );
   }
   if (isTaken(view, nodeId, record.name)) return replace(undefined);
   if (status?.state !== FAILED) return NOTHING;

@@ -50,6 +50,7 @@ import { settingsOf, volumeRecords } from '../../../workloads/volumes/stored.ts'
 import { configuredMs } from '../../../workloads/volumes/untracked.ts';
 import type { StoreContext } from '../context.ts';
 import { protectionProblems, stackOfServices } from './protections.ts';
+import { unknownCopyProblems } from './unknown-copies.ts';
 import { withGroups } from './volume-groups.ts';
 import type { Found, ProblemSource, SourceReport } from '../source.ts';
 import {
@@ -340,6 +341,7 @@ export class VolumeProblems implements ProblemSource {
           volumeRecords.all(view).flatMap((volume) => problemsOf(view, volume, nowMs)),
         ),
         ...protectionProblems(view, nowMs),
+        ...unknownCopyProblems(view),
       ]),
     );
     this.#againMs = nowMs + REREAD_MS;

@@ -9,6 +9,7 @@ import { mayHaveVolumes } from '../../../../shared/model/data/volumes.ts';
 import { millisOf } from '../../../../shared/model/time.ts';
 import { Code, RpcError } from '../../../../shared/rpc/errors.ts';
 import {
+  type HeldCopy,
   type ReportVolumeJobsRequest,
   type VolumeAbilities,
   type VolumeCaptures,
@@ -22,7 +23,7 @@ import { implement, type Implementation, type Sink } from '../../../cluster/rpc/
 import { IGNORE_TASKS } from '../../../cluster/store/interest.ts';
 import type { Change, Store } from '../../../cluster/store/transaction.ts';
 import { backupStates } from '../backup-state.ts';
-import { volumeDiscards, volumeRecords } from '../stored.ts';
+import { copyHistories, volumeDiscards, volumeRecords } from '../stored.ts';
 import { type JobSecrets, leaseVersions, listJobs, type NodeJob } from './jobs.ts';
 import { hurryCopies } from './last-copies.ts';
 
@@ -38,8 +39,10 @@ export type JobReports = {
   /** In bytes. The node's inventory has newer sizes, but only of small volumes on Skein workers. */
   readonly sizeOf: (nodeId: string, name: string) => number | undefined;
   readonly capturesOf: (nodeId: string, recordId: string) => VolumeCaptures | undefined;
+  /** Undefined if the node has not reported to this leader. */
+  readonly copiesOf: (nodeId: string) => readonly HeldCopy[] | undefined;
   readonly statusOf: (nodeId: string, jobId: string) => KnownStatus | undefined;
-  /** Calls the listener when a node has connected or a job has changed its state. Returns how to stop. */
+  /** Calls the listener when a node has connected, or its copies or the state of a job have changed. Returns how to stop. */
   readonly watch: (listener: () => void) => () => void;
 };
 
@@ -49,6 +52,7 @@ export const NO_REPORTS: JobReports = {
   silentMs: () => Infinity,
   sizeOf: () => undefined,
   capturesOf: () => undefined,
+  copiesOf: () => undefined,
   statusOf: () => undefined,
   watch: () => () => undefined,
 };
@@ -62,6 +66,7 @@ type Report = {
   readonly abilities: VolumeAbilities | undefined;
   readonly jobs: ReadonlyMap<string, KnownStatus>;
   readonly sizes: ReadonlyMap<string, number>;
+  readonly copies: readonly HeldCopy[];
   /** By record id. */
   readonly captures: ReadonlyMap<string, VolumeCaptures>;
 };
@@ -70,7 +75,13 @@ const affectsJobs = (change: Change): boolean =>
   (change.kind === 'service' && mayHaveVolumes(change.object.spec)) ||
   (volumeRecords.of(change) ??
     volumeDiscards.of(change) ??
+    copyHistories.of(change) ??
     backupStates.of(change)?.value.drill) !== undefined;
+
+/** Its fields go into records and commands. */
+const isWellFormed = ({ name, directory, capturedAt, stamp }: HeldCopy): boolean =>
+  /^\w[\w.-]{0,254} \w{1,64} \w{0,64}$/.test(`${name} ${directory} ${stamp?.nodeId ?? ''}`) &&
+  Math.max(stamp?.number ?? 0, Math.abs(millisOf(capturedAt))) < 2 ** 47;
 
 export type JobBoardOptions = JobSecrets & { readonly store: Store; readonly env: Env };
 
@@ -135,6 +146,9 @@ export class JobBoard implements JobReports {
   readonly capturesOf = (nodeId: string, recordId: string): VolumeCaptures | undefined =>
     this.#reports.get(nodeId)?.captures.get(recordId);
 
+  readonly copiesOf = (nodeId: string): readonly HeldCopy[] | undefined =>
+    this.#reports.get(nodeId)?.copies;
+
   readonly silentMs = (nodeId: string): number => {
     if (this.#term === undefined || this.abilitiesOf(nodeId) !== undefined) return 0;
     return this.#options.env.nowMs() - (this.#silentSinceMs.get(nodeId) ?? this.#term.sinceMs);
@@ -187,14 +201,16 @@ export class JobBoard implements JobReports {
     return names.toSorted().slice(0, REPORTED_VOLUMES_MAX);
   }
 
-  #report(nodeId: string, { abilities, jobs, sizes, captures }: ReportVolumeJobsRequest): void {
+  #report(nodeId: string, request: ReportVolumeJobsRequest): void {
+    const { abilities, jobs, sizes, captures } = request;
     this.#feed.requireLeader();
     if (jobs.length > JOBS_MAX) {
       throw new RpcError(Code.INVALID_ARGUMENT, `cannot report more than ${JOBS_MAX} volume jobs`);
     }
     const before = this.#reports.get(nodeId);
     const nowMs = this.#options.env.nowMs();
-    let isNews = before?.abilities === undefined;
+    const copies = request.copies.filter(isWellFormed).slice(0, REPORTED_VOLUMES_MAX);
+    let isNews = before?.abilities === undefined || !deepEqual(copies, before.copies);
     const statuses = jobs.map((job) => {
       const known = before?.jobs.get(job.id);
       const isSame = known?.state === job.state;
@@ -204,6 +220,7 @@ export class JobBoard implements JobReports {
     });
     this.#reports.set(nodeId, {
       abilities,
+      copies,
       jobs: new Map(statuses),
       captures: new Map(
         captures.slice(0, REPORTED_VOLUMES_MAX).map((each) => [each.recordId, each]),

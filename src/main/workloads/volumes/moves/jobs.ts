@@ -29,6 +29,7 @@ import type { View } from '../../../cluster/store/view.ts';
 import { backupStates } from '../backup-state.ts';
 import { isSameMachine } from '../machines.ts';
 import { settingsOf, volumeDiscards, volumeRecords } from '../stored.ts';
+import { historyOf, stampOf } from './copy-history.ts';
 import { byId, failoverGroupOf, partsOf, slotsOfAll, type Volume } from './groups.ts';
 import { checkOn, currentChecks, samplesOf, tasksToCheck } from './start-checks.ts';
 import {
@@ -89,7 +90,14 @@ export function listJobs(view: View, secrets: JobSecrets): readonly NodeJob[] {
     ...backupStates
       .all(view)
       .flatMap(({ value }) => drillJobs(view, value.drill?.scratch, secrets)),
-  ];
+  ].map((each) => ({ ...each, job: withHistory(view, each.job) }));
+}
+
+/** A job that overwrites or deletes a directory may come from a snapshot of the store, so its node checks first. */
+function withHistory(view: View, job: VolumeJob): VolumeJob {
+  if (job.work?.case !== 'receive' && job.work?.case !== 'discard') return job;
+  const volumes = job.volumes.map((each) => ({ ...each, history: historyOf(view, each.name) }));
+  return { ...job, volumes };
 }
 
 const jobVolume = ({ id, value }: Volume, fields: Partial<JobVolume>): JobVolume =>
@@ -281,6 +289,7 @@ function copyJobs(view: View, copied: readonly Volume[]): readonly NodeJob[] {
         directory: standby?.spareDirectory ?? '',
         bytes: copyRun?.bytes ?? 0,
         storage: run.storage,
+        stamp: stampOf(view, member.value),
         noPause: settingsOf(view, member.value)?.copies?.noPause === true,
       });
     });

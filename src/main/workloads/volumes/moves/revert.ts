@@ -1,4 +1,5 @@
 /** Returns to data that was set aside, when a user asks for it (VMOV13). */
+import { deepEqual } from '../../../../shared/kit/deep-equal.ts';
 import type { Env } from '../../../../shared/kit/env.ts';
 import { operationTitle } from '../../../../shared/model/data/volume-moves.ts';
 import { shareTask, tiedGroups } from '../../../../shared/model/data/volume-siblings.ts';
@@ -23,12 +24,19 @@ import { isUp } from './wishes.ts';
 const isReplaced = ({ reason }: SetAsideData): boolean =>
   reason === SetAsideDataReason.RESTORE || reason === SetAsideDataReason.REVERT;
 
-/** The directories of one operation begin with its id. Only a restore or revert leaves them on several nodes. */
-const isOfSameTime = (a: SetAsideData, b: SetAsideData): boolean =>
-  a.reason === b.reason &&
-  (isReplaced(a)
-    ? directoryOf(a.directory) === directoryOf(b.directory)
-    : a.place?.nodeId === b.place?.nodeId && a.directory === b.directory);
+const isCopy = ({ reason }: SetAsideData): boolean =>
+  reason === SetAsideDataReason.LAST_COPY || reason === SetAsideDataReason.UNKNOWN_COPY;
+
+/**
+ * The directories of one operation begin with its id. Only a restore or revert leaves them on several nodes.
+ * Those of one standby copy differ if a volume has joined the others later.
+ */
+function isOfSameTime(a: SetAsideData, b: SetAsideData): boolean {
+  if (a.reason !== b.reason) return false;
+  if (isReplaced(a)) return directoryOf(a.directory) === directoryOf(b.directory);
+  if (a.place?.nodeId !== b.place?.nodeId) return false;
+  return isCopy(a) ? deepEqual(a.at, b.at) : a.directory === b.directory;
+}
 
 export function revert(
   tx: Transaction,

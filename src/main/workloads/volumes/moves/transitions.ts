@@ -6,6 +6,8 @@ import {
   newestCopyOf,
   poolDirection,
 } from '../../../../shared/model/data/volume-moves.ts';
+import { decided, unknownCopiesOf } from '../../../../shared/model/data/unknown-copies.ts';
+import type { Timestamp } from '../../../../shared/wire/gen/well-known.ts';
 import { rewindsAfter } from '../../../../shared/model/backups/volume-rewinds.ts';
 import {
   SetAsideData,
@@ -160,11 +162,16 @@ export type Commit = {
   /** Whether the former home is still in the cluster, and is not the target's own engine. */
   readonly leavesData: boolean;
   readonly bytes: number;
+  /** Of the volume's newest backup. */
+  readonly backupAt: Timestamp | undefined;
   readonly nowMs: number;
 };
 
 /** The one write that changes the home and raises the epoch (VMOV4). */
-export function committed(record: Operated, { leavesData, bytes, nowMs }: Commit): Transition {
+export function committed(
+  record: Operated,
+  { leavesData, bytes, backupAt, nowMs }: Commit,
+): Transition {
   const { operation, unswapped, home } = record;
   const { target, directory, kind, isRevert, otherNames } = operation;
   const replacesData = kind === RESTORE || isRevert;
@@ -180,8 +187,13 @@ export function committed(record: Operated, { leavesData, bytes, nowMs }: Commit
     at: kind === MOVE ? operation.stepAt : timestampOf(nowMs),
     bytes: kind === MOVE ? bytes : 0,
     pending: true,
+    replacedBy: kind === FAILOVER && !isRevert ? operation.dataAt : undefined,
     epoch: record.epoch,
   });
+  const takesUnknown = unknownCopiesOf(record).some(
+    (each) => each.directory === operation.sourceDirectory,
+  );
+  const setAside = takesUnknown ? decided(record.setAside) : record.setAside;
   const epoch = record.epoch + 1;
   const step = { step: VolumeOperationStep.SWAPPING, stepAt: timestampOf(nowMs), error: '' };
   return {
@@ -197,13 +209,13 @@ export function committed(record: Operated, { leavesData, bytes, nowMs }: Commit
       failedOver:
         operation.takeoverId === ''
           ? record.failedOver
-          : { from: home, to: target, dataAt: operation.dataAt, at: step.stepAt },
+          : { from: home, to: target, dataAt: operation.dataAt, at: step.stepAt, backupAt },
       standbys: record.standbys
         .map((each) => (isUsed(each) ? { ...each, directory: '', capturedAt: undefined } : each))
         // Their copies have the data that was replaced, so the next ones are due at once.
         .map((each) => (replacesData ? { ...each, triedAt: undefined } : each)),
       setAside: [
-        ...record.setAside.filter((each) => !isUsed(each)),
+        ...setAside.filter((each) => !isUsed(each)),
         ...(leavesData ? [former] : []),
         ...(unswapped === undefined ? [] : [kept(unswapped, reasonOf(operation), nowMs)]),
       ],

@@ -28,7 +28,7 @@ async function diskUsage(path: string, signal: AbortSignal): Promise<number | un
 }
 
 /** Docker keeps a volume's options in a file. Only a volume with options can be in the pool. */
-async function dataPathOf(root: string, name: string): Promise<string> {
+export async function dataPathOf(root: string, name: string): Promise<string> {
   const own = join(root, 'volumes', name);
   const isPooled = (await hasPool(root)) && existsSync(join(own, 'opts.json'));
   return isPooled ? pooledDataPath(root, name) : join(own, '_data');

@@ -15,6 +15,7 @@ import type { Log } from '../../../log.ts';
 import type { Channel } from '../../../cluster/rpc/client.ts';
 import type { Implementation } from '../../../cluster/rpc/service.ts';
 import { abilitiesOf } from './abilities.ts';
+import { heldCopies } from './held-copies.ts';
 import { makeLastCopies } from './last-copies.ts';
 import { nodeBackups } from './node-backups.ts';
 import { NodePool } from './node-pool.ts';
@@ -108,7 +109,8 @@ export class VolumeWork {
           const abilities = await this.#abilities(storage, sent?.abilities);
           if (abilities.problem === '') void this.#sizes.refresh(storage.root ?? '', stream.signal);
           const { statuses: jobs, captures } = this.thread;
-          return { abilities, jobs, captures, sizes: this.#sizes.measured };
+          const copies = abilities.problem === '' ? await heldCopies(storage.root ?? '') : [];
+          return { abilities, jobs, captures, copies, sizes: this.#sizes.measured };
         },
         send: leader.ReportJobs,
       });

@@ -1,0 +1,85 @@
+/** Standby copies that the cluster has no record of starting (VMOV57). */
+import { skeinCommand } from '../../../../shared/client/diagnosis/diagnosis.ts';
+import { unknownCopiesOf } from '../../../../shared/model/data/unknown-copies.ts';
+import { directoryVolumeName } from '../../../../shared/model/data/volumes.ts';
+import { millisOf, secondText } from '../../../../shared/model/time.ts';
+import type { SetAsideData } from '../../../../shared/wire/gen/volume_records.ts';
+import type { View } from '../../../cluster/store/view.ts';
+import { byId } from '../../../workloads/volumes/moves/groups.ts';
+import { copyHistories, volumeRecords } from '../../../workloads/volumes/stored.ts';
+import type { Found } from '../source.ts';
+import { stackOfServices } from './protections.ts';
+
+const foundText = (names: readonly string[], { place, at }: SetAsideData): string =>
+  `node ${place?.hostname ?? ''} has a copy of ${names.join(', ')} from ${secondText(millisOf(at))} that the cluster has no record of, ` +
+  'as after a return to a snapshot or a cluster backup';
+
+/** The volumes that were copied together have one problem. */
+function ofVolumes(view: View): readonly Found[] {
+  const newest = volumeRecords
+    .all(view)
+    .toSorted(byId)
+    .flatMap(({ id, value }) =>
+      unknownCopiesOf(value)
+        .slice(0, 1)
+        .map((data) => ({ id, record: value, data })),
+    );
+  const groups = Map.groupBy(newest, ({ data }) => `${data.place?.nodeId} ${millisOf(data.at)}`);
+  return [...groups.values()].flatMap((members): Found[] => {
+    const [first] = members;
+    if (first === undefined) return [];
+    const { id: objectId, record, data } = first;
+    const names = members.map((each) => each.record.name).toSorted();
+    const users = members.flatMap((each) => each.record.users.map(({ service }) => service));
+    const take = skeinCommand('volume', 'revert', directoryVolumeName(record.name, data.directory));
+    const reason =
+      `${foundText(names, data)}. It is set aside. If the data on node ${record.home?.hostname ?? ''} went back too, take the copy with "${take}". ` +
+      `To carry on without it, run "${skeinCommand('volume', 'confirm', ...names)}"`;
+    const command = skeinCommand('volume', 'ls', '--all');
+    return [
+      {
+        code: 'unknown-copy',
+        kind: 'volume',
+        objectId,
+        name: record.name,
+        stack: stackOfServices(view, users),
+        reason,
+        command,
+      },
+    ];
+  });
+}
+
+/** The copies of volumes that the cluster does not know either are one problem of their node. */
+function ofNodes(view: View): readonly Found[] {
+  const orphans = copyHistories
+    .all(view)
+    .flatMap(({ value: { name, orphans: all } }) => all.map((data) => ({ name, data })))
+    .toSorted((a, b) => millisOf(b.data.at) - millisOf(a.data.at));
+  const byNode = Map.groupBy(orphans, ({ data }) => data.place?.nodeId ?? '');
+  return [...byNode].flatMap(([objectId, members]): Found[] => {
+    const data = members[0]?.data;
+    if (data === undefined) return [];
+    const names = [...new Set(members.map(({ name }) => name))].toSorted();
+    const directories = members.map((each) => directoryVolumeName(each.name, each.data.directory));
+    const reason =
+      `${foundText(names, data)}. The cluster has no such volume. To take the copy, deploy its services again; this problem then names the command. ` +
+      `To delete it, run "docker volume rm ${directories.join(' ')}" on that node`;
+    const name = data.place?.hostname ?? '';
+    return [
+      {
+        code: 'unknown-copy',
+        kind: 'node',
+        objectId,
+        name,
+        reason,
+        command: skeinCommand('stack', 'ls'),
+      },
+    ];
+  });
+}
+
+export const unknownCopyProblems = (view: View): readonly Found[] => [
+  ...ofVolumes(view),
+  ...ofNodes(view),
+];

@@ -1,0 +1,35 @@
+/** What the directories of this node really hold, without starting the volumes thread (VND52). */
+import { readdir } from 'node:fs/promises';
+import { join } from 'node:path';
+import { readDirectoryState } from '../../../../shared/host/docker/directory-state.ts';
+import { isFileError } from '../../../../shared/host/docker/volume-files.ts';
+import { timestampOf } from '../../../../shared/model/time.ts';
+import type { HeldCopy } from '../../../../shared/wire/gen/volume_jobs.ts';
+import { dataPathOf } from './sizes.ts';
+
+/** @param root the engine's data directory */
+export async function heldCopies(root: string): Promise<HeldCopy[]> {
+  const copies: HeldCopy[] = [];
+  for (const entry of await readdir(join(root, 'volumes'))) {
+    const [, name, directory] = /^(.+)\.skein-(\w+)$/.exec(entry) ?? [];
+    if (name === undefined || directory === undefined) continue;
+    try {
+      const state = await readDirectoryState(await dataPathOf(root, entry));
+      const { capturedAtMs, bytes = 0, verifiedMs, stamp } = state;
+      const capturedAt = capturedAtMs === undefined ? undefined : timestampOf(capturedAtMs);
+      if (Object.keys(state).length > 0)
+        copies.push({
+          name,
+          directory,
+          capturedAt,
+          bytes,
+          verified: verifiedMs !== undefined,
+          stamp,
+        });
+    } catch (error) {
+      // Any job that would change this directory reports the error. The others must go on.
+      if (!isFileError(error)) throw error;
+    }
+  }
+  return copies;
+}
