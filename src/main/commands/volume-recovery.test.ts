@@ -29,7 +29,7 @@ import { partialBackupWarnings } from '../cli/backup/plan-volumes.ts';
 import { withCluster } from '../cli/connection.ts';
 import { strandedData } from '../cli/hosts/retire-plan.ts';
 import { implement } from '../cluster/rpc/service.ts';
-import { backupStateId, backupStates } from '../workloads/volumes/backup-state.ts';
+import { backupStates } from '../workloads/volumes/backup-state.ts';
 import { volumeRecords } from '../workloads/volumes/stored.ts';
 import { fails, lines, ready, run, socket, useCluster } from './testing/typed.ts';
 
@@ -202,7 +202,7 @@ describe('commands for recovery', () => {
     await socket.store.update((tx) => {
       for (const [name, atMs] of Object.entries({ data: 3000, wal: 1000 })) {
         const state = VolumeBackupState.create({ recordId: name, name, lastAt: timestampOf(atMs) });
-        backupStates.create(tx, backupStateId(name), state);
+        backupStates.create(tx, `backup-${name}`, state);
       }
     });
     await fails('volume:failover', ['data'], /backup of data from 1970-01-01T00:00:03Z is newer/);

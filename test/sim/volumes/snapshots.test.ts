@@ -11,13 +11,13 @@ import { unknownCopiesOf } from '../../../src/shared/model/data/unknown-copies.t
 import { newestCopyOf } from '../../../src/shared/model/data/volume-moves.ts';
 import { millisOf } from '../../../src/shared/model/time.ts';
 import { FailOverVolumeRequest } from '../../../src/shared/wire/gen/volumes.ts';
+import { longTest } from '../../support/long.ts';
 import { TEST_SEED } from '../../support/seed.ts';
 import { Choices } from '../leader/choices.ts';
 import { forbidUnknownCopies } from './invariants.ts';
 import { MovingCluster } from './moving-cluster.ts';
 import { snapshotDisk, snapshotStore } from './snapshots.ts';
 
-const SEEDS = 16n;
 const NAMES = ['data', 'logs'];
 
 async function setCopies(cluster: MovingCluster, count: number): Promise<void> {
@@ -139,13 +139,17 @@ async function play(seed: bigint): Promise<void> {
   assert.ok(history?.value.standbys.every(({ runIds }) => runIds.length <= 8));
 }
 
-test('[VMOV55] [VMOV56] no fault makes a copy unknown, and a store that goes back loses none', async () => {
-  for (let seed = (TEST_SEED - 1n) * SEEDS + 1n; seed <= TEST_SEED * SEEDS; seed += 1n) {
+async function playSeeds(count: bigint): Promise<void> {
+  for (let seed = (TEST_SEED - 1n) * count + 1n; seed <= TEST_SEED * count; seed += 1n) {
     await play(seed).catch((cause: unknown) => {
       throw new Error(`seed ${seed}`, { cause });
     });
   }
-});
+}
+
+test('[VMOV55] [VMOV56] no fault makes a copy unknown, and a store that goes back loses none', () => playSeeds(4n));
+
+longTest('[VMOV55] [VMOV56] the same with many seeds', () => playSeeds(60n));
 
 test('[VMOV57] the command of the problem takes the copies of all volumes, and ends the problem', async () => {
   const cluster = await withCopies();
