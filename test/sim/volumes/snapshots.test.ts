@@ -147,7 +147,8 @@ async function playSeeds(count: bigint): Promise<void> {
   }
 }
 
-test('[VMOV55] [VMOV56] no fault makes a copy unknown, and a store that goes back loses none', () => playSeeds(4n));
+test('[VMOV55] [VMOV56] no fault makes a copy unknown, and a store that goes back loses none', () =>
+  playSeeds(4n));
 
 longTest('[VMOV55] [VMOV56] the same with many seeds', () => playSeeds(60n));
 

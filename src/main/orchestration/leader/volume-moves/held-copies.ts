@@ -8,6 +8,7 @@ import {
 import { millisOf } from '../../../../shared/model/time.ts';
 import type { HeldCopy } from '../../../../shared/wire/gen/volume_jobs.ts';
 import {
+  type CopyHistory,
   SetAsideData,
   SetAsideDataReason,
   type VolumePlace,
@@ -32,7 +33,7 @@ import {
 } from '../../../workloads/volumes/stored.ts';
 import { type Action, type Context, NOTHING } from './context.ts';
 
-/** Of one volume. Further ones stay untouched, and are listed once a user has decided about these. */
+/** Of one volume. Further ones stay untouched, and are set aside once a user has decided about these. */
 const UNKNOWN_COPIES_MAX = 32;
 
 type Held = HeldCopy & { readonly place: VolumePlace };
@@ -76,76 +77,63 @@ function setAside(tx: Transaction, { env }: Context, volume: Volume, copy: Held)
   });
 }
 
-/** The record that an unknown copy belongs to. A record without data may be removed at any time. */
-function ownerOf({ view }: Context, { name, place }: Held): Volume | undefined {
+/** The record that gets the unknown copies. A record without data may be removed at any time. */
+function ownerOf({ view }: Context, name: string, copies: readonly Held[]): Volume | undefined {
   const volumes = volumeRecords
     .find(view, name)
     .filter(({ value }) => value.state !== VolumeRecordState.NEW);
   const hasStandby = ({ value }: Volume): boolean =>
-    value.standbys.some((each) => each.place?.nodeId === place.nodeId);
+    value.standbys.some((each) => copies.some(({ place }) => place.nodeId === each.place?.nodeId));
   return volumes.find(hasStandby) ?? volumes[0];
 }
 
-/** Settles the next number among one node's copies, and sets aside the unknown ones that have it. */
-function settle(context: Context, name: string, copies: readonly Held[]): Write | undefined {
-  const { view, env, log } = context;
-  const history = historyOf(view, name);
-  const stamp = copies
-    .flatMap((copy) => copy.stamp ?? [])
-    .toSorted((a, b) => a.number - b.number)
-    .find(({ nodeId, number }) => number > startedOn(history, nodeId).settled);
-  if (stamp === undefined) return undefined;
-  const { nodeId, number } = stamp;
-  const unknown = copies.filter(
-    (each) => each.stamp?.number === number && !isKnownCopy(history, each.stamp),
-  );
-  const owner = unknown[0] && ownerOf(context, unknown[0]);
-  const hasRoom =
-    owner !== undefined &&
-    unknownCopiesOf(owner.value).length + unknown.length <= UNKNOWN_COPIES_MAX;
-  if (unknown.length > 0 && !hasRoom) return undefined;
-  return (tx) => {
-    storeHistory(
-      tx,
-      withStarted(history, { ...startedOn(history, nodeId), settled: number }),
-      env.newId,
-    );
-    for (const copy of unknown) {
-      if (owner !== undefined) setAside(tx, context, volumeOf(tx, owner.id), copy);
-      keepFromDeletion(tx, copy);
-      log.warn(
-        { volume: name, node: copy.place.hostname },
-        'set aside a standby copy that the cluster has no record of',
-      );
-    }
-  };
-}
-
-function keepFromDeletion(tx: Transaction, { name, directory }: Held): void {
-  for (const { id, value } of volumeDiscards.find(tx, name))
-    if (value.directory === directory) volumeDiscards.remove(tx, id);
-}
-
-/** Lists the unknown copies that no record can take, and removes the history when nothing is left of the volume. */
-function tendHistory(context: Context, name: string, copies: readonly Held[]): Write | undefined {
-  const { view, env, reports } = context;
-  const history = historyOf(view, name);
-  const found = copies.filter(
-    (copy) => !isKnownCopy(history, copy.stamp) && ownerOf(context, copy) === undefined,
-  );
+/** The history with the numbers that nodes have reported, and with the unknown copies that no record can take. */
+function nextHistory(
+  { view, reports }: Context,
+  history: CopyHistory,
+  copies: readonly Held[],
+  orphans: readonly Held[],
+): CopyHistory {
   const unreported = history.orphans.filter(({ place }) => {
     const node = view.nodes.get(place?.nodeId ?? '');
     return node !== undefined && reports.copiesOf(node.id) === undefined;
   });
-  const orphans = [...unreported, ...found.map(setAsideOf)].slice(0, UNKNOWN_COPIES_MAX);
-  if (!deepEqual(orphans, history.orphans)) {
+  let next: CopyHistory = {
+    ...history,
+    orphans: [...unreported, ...orphans.map(setAsideOf)].slice(0, UNKNOWN_COPIES_MAX),
+  };
+  for (const { nodeId, number } of copies.flatMap(({ stamp }) => stamp ?? [])) {
+    const started = startedOn(next, nodeId);
+    if (number > started.settled && orphans.every(({ stamp }) => stamp?.nodeId !== nodeId))
+      next = withStarted(next, { ...started, settled: number });
+  }
+  return next;
+}
+
+function accountFor(context: Context, name: string, copies: readonly Held[]): Write | undefined {
+  const { view, env } = context;
+  const history = historyOf(view, name);
+  const unknown = copies.filter(({ stamp }) => !isKnownCopy(history, stamp));
+  const owner = ownerOf(context, name, unknown);
+  if (owner && unknownCopiesOf(owner.value).length + unknown.length > UNKNOWN_COPIES_MAX)
+    return undefined;
+  const next = nextHistory(context, history, copies, owner ? [] : unknown);
+  if (!deepEqual(next, history)) {
     return (tx) => {
-      storeHistory(tx, { ...history, orphans }, env.newId);
-      for (const copy of found) keepFromDeletion(tx, copy);
+      storeHistory(tx, next, env.newId);
+      if (owner) for (const copy of unknown) setAside(tx, context, volumeOf(tx, owner.id), copy);
+      for (const { id, value } of volumeDiscards.find(tx, name))
+        if (unknown.some(({ directory }) => directory === value.directory))
+          volumeDiscards.remove(tx, id);
     };
   }
   const [stored] = copyHistories.find(view, name);
-  const uses = [copies, orphans, volumeRecords.find(view, name), volumeDiscards.find(view, name)];
+  const uses = [
+    copies,
+    next.orphans,
+    volumeRecords.find(view, name),
+    volumeDiscards.find(view, name),
+  ];
   if (stored === undefined || uses.some((each) => each.length > 0)) return undefined;
   return (tx) => copyHistories.remove(tx, stored.id);
 }
@@ -164,10 +152,7 @@ export function accountForCopies(context: Context): Write | undefined {
   const byName = Map.groupBy(held, ({ name }) => name);
   for (const { value } of copyHistories.all(view)) byName.getOrInsert(value.name, []);
   for (const [name, copies] of byName) {
-    const byNode = Map.groupBy(copies, ({ stamp }) => stamp?.nodeId).values();
-    const write =
-      byNode.map((own) => settle(context, name, own)).find(Boolean) ??
-      tendHistory(context, name, copies);
+    const write = accountFor(context, name, copies);
     if (write !== undefined) return write;
   }
   return undefined;

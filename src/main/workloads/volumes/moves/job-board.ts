@@ -43,7 +43,7 @@ export type JobReports = {
   readonly copiesOf: (nodeId: string) => readonly HeldCopy[] | undefined;
   readonly statusOf: (nodeId: string, jobId: string) => KnownStatus | undefined;
   /** Calls the listener when a node has connected, or its copies or the state of a job have changed. Returns how to stop. */
-  readonly watch: (listener: () => void) => () => void;
+  readonly watch: (listener: (hasCopies: boolean) => void) => () => void;
 };
 
 /** For a leader that no node reports to. */
@@ -91,7 +91,7 @@ export class JobBoard implements JobReports {
   readonly #feed = new Feed<VolumeJobList>();
   readonly #reports = new Map<string, Report>();
   readonly #silentSinceMs = new Map<string, number>();
-  readonly #listeners = new Set<() => void>();
+  readonly #listeners = new Set<(hasCopies: boolean) => void>();
   /** By node; undefined when the store has changed since they were listed. */
   #jobs: ReadonlyMap<string, readonly NodeJob[]> | undefined;
   /** The volumes by their home; undefined at the same times. */
@@ -163,13 +163,13 @@ export class JobBoard implements JobReports {
     return { ...status, sinceMs: this.#term.sinceMs };
   };
 
-  readonly watch = (listener: () => void): (() => void) => {
+  readonly watch = (listener: (hasCopies: boolean) => void): (() => void) => {
     this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);
   };
 
-  #notify(): void {
-    for (const listener of this.#listeners) listener();
+  #notify(hasCopies = false): void {
+    for (const listener of this.#listeners) listener(hasCopies);
   }
 
   #onChanges(changes: readonly Change[]): void {
@@ -227,7 +227,7 @@ export class JobBoard implements JobReports {
       ),
       sizes: new Map(sizes.slice(0, REPORTED_VOLUMES_MAX).map(({ name, bytes }) => [name, bytes])),
     });
-    if (isNews) this.#notify();
+    if (isNews) this.#notify(copies.length > 0);
   }
 
   #watchJobs(nodeId: string, sink: Sink<VolumeJobList>): Promise<void> {
