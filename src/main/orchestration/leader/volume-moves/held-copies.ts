@@ -21,6 +21,7 @@ import { isGone } from '../../../workloads/volumes/markers.ts';
 import { callOff, cancelCopies, volumeOf } from '../../../workloads/volumes/moves/begin.ts';
 import {
   historyOf,
+  ofRemovedNodes,
   storeHistory,
   withStarted,
 } from '../../../workloads/volumes/moves/copy-history.ts';
@@ -115,7 +116,9 @@ function accountFor(context: Context, name: string, copies: readonly Held[]): Wr
   const history = historyOf(view, name);
   const unknown = copies.filter(({ stamp }) => !isKnownCopy(history, stamp));
   const owner = ownerOf(context, name, unknown);
-  if (owner && unknownCopiesOf(owner.value).length + unknown.length > UNKNOWN_COPIES_MAX)
+  // Each unknown copy can add to both lists.
+  const listed = owner && [...unknownCopiesOf(owner.value), ...ofRemovedNodes(view, history)];
+  if (listed && unknown.length > 0 && listed.length + unknown.length > UNKNOWN_COPIES_MAX)
     return undefined;
   const next = nextHistory(context, history, copies, owner ? [] : unknown);
   if (!deepEqual(next, history)) {

@@ -24,21 +24,22 @@ export const withStarted = (history: CopyHistory, started: StartedCopies): CopyH
 });
 
 export function storeHistory(tx: Transaction, history: CopyHistory, newId: () => string): void {
-  const removed = history.standbys.filter(({ nodeId }) => tx.nodes.get(nodeId) === undefined);
-  const dropped = removed.slice(0, -REMOVED_NODES_MAX);
-  const next = { ...history, standbys: history.standbys.filter((each) => !dropped.includes(each)) };
   const [stored] = copyHistories.find(tx, history.name);
-  if (stored === undefined) copyHistories.create(tx, newId(), next);
-  else copyHistories.update(tx, stored.id, next);
+  if (stored === undefined) copyHistories.create(tx, newId(), history);
+  else copyHistories.update(tx, stored.id, history);
 }
 
-/** The history with a run that is about to begin. */
-export function withRun(history: CopyHistory, nodeId: string, runId: string): CopyHistory {
+export const ofRemovedNodes = (view: View, { standbys }: CopyHistory): readonly StartedCopies[] =>
+  standbys.filter(({ nodeId }) => view.nodes.get(nodeId) === undefined);
+
+/** The volume's history with a run that is about to begin. */
+export function withRun(view: View, name: string, nodeId: string, runId: string): CopyHistory {
+  const history = historyOf(view, name);
+  const dropped = ofRemovedNodes(view, history).slice(0, -REMOVED_NODES_MAX);
+  const standbys = history.standbys.filter((each) => !dropped.includes(each));
   const started = startedOn(history, nodeId);
-  return withStarted(history, {
-    ...started,
-    runIds: [...started.runIds, runId].slice(-RUN_IDS_MAX),
-  });
+  const runIds = [...started.runIds, runId].slice(-RUN_IDS_MAX);
+  return withStarted({ ...history, standbys }, { ...started, runIds });
 }
 
 /** For the copy that is being made. Undefined if an older leader has begun it. */
