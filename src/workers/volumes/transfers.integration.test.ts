@@ -26,6 +26,9 @@ import { describeTree, fill, shell, whyNoCopies } from './testing/trees.ts';
 
 const { LIVE, FINAL, CAPTURE, DIRECTORY } = TransferKind;
 
+const historyOf = (settled: number) =>
+  CopyHistory.create({ name: 'data', standbys: [{ nodeId: 'b', settled, runIds: ['other'] }] });
+
 describe('volume jobs', { skip: whyNoCopies(), concurrency: true }, () => {
   test('[VND1] [VND2] [VND5] [VND6] a move keeps every kind of file, and what rsync alone would miss', async (t) => {
     const { a, b, path, copy } = await twoNodes(t);
@@ -110,8 +113,6 @@ describe('volume jobs', { skip: whyNoCopies(), concurrency: true }, () => {
 
   test('[VND52] a node reports what its directories hold, and changes none that the history does not account for', async (t) => {
     const { a, b, path, copy } = await twoNodes(t);
-    const historyOf = (settled: number) =>
-      CopyHistory.create({ name: 'data', standbys: [{ nodeId: 'b', settled, runIds: ['other'] }] });
     const stamp = { nodeId: 'b', number: 5, runId: 'run', epoch: 1 };
     writeFileSync(join(path, 'file'), 'newer');
     const { received } = await transfer(a, b, CAPTURE, { stamp, history: historyOf(4) });

@@ -72,7 +72,7 @@ async function goBack(cluster: MovingCluster, meanwhile?: () => Promise<void>): 
 async function disturb(cluster: MovingCluster, random: Choices): Promise<void> {
   const { stage } = cluster;
   const runner = random.pick([...cluster.runners.values()]);
-  const faults = [
+  const faults: (() => unknown)[] = [
     () => stage.begin(),
     () => stage.setClock(random.pick([-30_000, 0, 30_000])),
     () => (runner.isOld = !runner.isOld),
