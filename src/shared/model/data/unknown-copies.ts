@@ -32,6 +32,6 @@ export const unknownCopiesOf = ({
     .filter(({ reason }) => reason === UNKNOWN_COPY)
     .toSorted((a, b) => millisOf(b.at) - millisOf(a.at));
 
-/** Once a user has decided, unknown copies stay set aside as any other data does. */
+/** Once a user has decided, unknown copies stay set aside like other displaced data. */
 export const decided = (setAside: readonly SetAsideData[]): readonly SetAsideData[] =>
   setAside.map((data) => (data.reason === UNKNOWN_COPY ? { ...data, reason: LAST_COPY } : data));
