@@ -12,6 +12,7 @@ import {
 } from '../../../../shared/wire/gen/volume_records.ts';
 import type { Stored } from '../../../cluster/store/record-kind.ts';
 import type { TaskRow, View } from '../../../cluster/store/view.ts';
+import { backedUpAt } from '../../../workloads/volumes/backup-state.ts';
 import { isSameMachine } from '../../../workloads/volumes/machines.ts';
 import { allowsMove } from '../../../workloads/volumes/moves/begin.ts';
 import {
@@ -196,6 +197,7 @@ function transitionOf(
         leavesData,
         undoesMigration,
         bytes: filled ?? operation.bytes,
+        backupAt: backedUpAt(view, member),
         nowMs,
       });
     }
