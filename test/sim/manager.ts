@@ -29,6 +29,7 @@ import { UnknownPeers } from '../../src/main/cluster/raft/unknown-peers.ts';
 import { ReplicatedStore } from '../../src/main/cluster/store/store.ts';
 import type { Action, Content } from './cells.ts';
 import type { Checks } from './checks.ts';
+import type { SnapshotPolicy } from '../../src/main/cluster/raft/snapshots.ts';
 import { DiskFullError, SimulatedDisk } from './disk.ts';
 import type { SimulatedLog } from './disk.ts';
 import { type Make, sendNewestSnapshot, withMembersOfNow } from './engines.ts';
@@ -53,8 +54,7 @@ export type Group = {
   readonly checks: Checks;
   readonly tickMs: number;
   readonly settings: NonNullable<DriverOptions['settings']>;
-  /** Entries between two snapshots, 0 for none, and how many before one are kept. */
-  readonly snapshotEvery: { readonly interval: number; readonly keep: number };
+  readonly snapshotEvery: SnapshotPolicy;
   /** A snapshot may take this much longer on its way than a small message. */
   readonly snapshotMsMax: number;
   /** Whether members look at whom a message comes from; raft itself must stand it if they don't. */

@@ -43,6 +43,9 @@ const CALM_MS = 4_000;
 /** How long the group then has to come together. */
 const TIMEOUT_MS = 20_000;
 
+/** In every third run, a few entries are enough for a snapshot by size. */
+const LOG_BYTES = 600;
+
 /** How often what happened: a test can see that it tested something. */
 export type RunCounts = FaultCounts &
   OperatorCounts &
@@ -155,6 +158,7 @@ class Simulation {
     // The last requests are answered or given up, too.
     await this.world.pass(CALM_MS / 2);
     await this.#until(() => this.#apartBy());
+    await this.#until(() => this.#overgrownLog());
     const violation = findViolation(this.#history);
     world.note(`${this.#history.length} operations judged`);
     assert(violation === null, `no order explains:\n${violation?.map(print).join('\n')}`);
@@ -174,7 +178,11 @@ class Simulation {
         maxSizePerMsg: this.#climate === 'elections' ? 1 : world.pick([1, 400, 65_535]),
         maxInflightMsgs: world.pick([2, 256]),
       },
-      snapshotEvery: { interval: world.pick([0, 3, 8, 20, 40]), keep: world.pick([0, 0, 3, 20]) },
+      snapshotEvery: {
+        interval: world.pick([0, 3, 8, 20, 40]),
+        keep: world.pick([0, 0, 3, 20]),
+        ...(world.seed % 3n === 0n && { bytes: LOG_BYTES }),
+      },
       snapshotMsMax: world.pick([1, 100, 800]),
       guarded: this.#climate === 'moving' && world.chance(80),
       removedEnd: world.chance(50),
@@ -252,6 +260,21 @@ class Simulation {
     while (missing() !== null && this.world.nowMs < givenUpAtMs) await this.world.pass(200);
     const why = missing();
     assert.ok(why === null, `${TIMEOUT_MS} ms after all faults ${why}`);
+  }
+
+  /** Names a manager with more bytes of applied entries after its snapshot than LOG23 allows. */
+  #overgrownLog(): string | null {
+    const { interval, bytes } = this.#group.snapshotEvery;
+    // A snapshot that found the disk full is only tried again after more entries.
+    if (interval === 0 || bytes === undefined || this.#faults.counts.fullDisks > 0) return null;
+    for (const { name, log, driver } of this.#managers) {
+      if (log === undefined || driver === undefined) continue;
+      const from = log.snapshot().metadata.index + 1;
+      const entries = log.entries(from, driver.appliedIndex + 1, Infinity) ?? [];
+      const size = entries.reduce((sum, { data }) => sum + (data?.length ?? 0), 0);
+      if (size >= Math.max(bytes, log.snapshotBytes())) return `${name} keeps ${size} bytes`;
+    }
+    return null;
   }
 
   /** What is not yet as it must be: all members up, at one point, behind one leader of their own. */

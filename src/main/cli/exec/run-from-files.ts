@@ -2,6 +2,7 @@
 import type { Cluster, WithUploads } from '../../../shared/client/cluster.ts';
 import { apply, requireAccepted } from '../../../shared/client/deploy/apply/apply.ts';
 import { planDeploy } from '../../../shared/client/deploy/plan/plan.ts';
+import { makeRoom } from '../../../shared/client/deploy/plan/room.ts';
 import { limitedTo, withOnly } from '../../../shared/client/deploy/plan/selection.ts';
 import { decodeSpec, type DesiredStack, type Plan } from '../../../shared/client/deploy/steps.ts';
 import { managerFeatures, requireFeature } from '../../../shared/client/features.ts';
@@ -145,6 +146,7 @@ export class FileRun {
     const plan = await planDeploy(cluster, desired);
     requireAccepted(plan);
     const steps = plan.steps.filter((step) => step.op === 'create' && step.kind !== 'service');
+    await makeRoom(cluster, plan);
     await apply(cluster, { refusals: [], changes: [], services: [], steps });
     this.#describe(plan);
     // The second plan has the IDs of the new objects.

@@ -30,7 +30,7 @@ export const releaseJson = (release: Release): Json => ({
   rollbackTo: release.restores || null,
   rolledBack: release.undone,
   current: release.current,
-  restorable: release.restorable,
+  restorable: release.restorable && !release.expired,
   images: Object.fromEntries(release.services.map(({ name, image }) => [name, image])),
 });
 
@@ -55,7 +55,7 @@ export const releaseColumns = (
   {
     title: 'OUTCOME',
     cell: (release) =>
-      `${singleLine(outcomeText(release))}${release === current ? ', current' : ''}`,
+      `${singleLine(outcomeText(release))}${release === current ? ', current' : ''}${release.expired ? ', expired' : ''}`,
   },
   { title: 'MESSAGE', cell: ({ message }) => singleLine(message), wraps: 'in column' },
 ];

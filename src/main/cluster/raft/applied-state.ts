@@ -39,6 +39,7 @@ export class AppliedState {
   /** The applied configuration; the core may already have that of a later snapshot. */
   #confState = toConfState([]);
   #index = 0;
+  #bytes = 0;
 
   constructor(options: AppliedStateOptions) {
     this.#options = options;
@@ -47,6 +48,11 @@ export class AppliedState {
   /** The index of the last applied entry. */
   get index(): number {
     return this.#index;
+  }
+
+  /** The payload of all entries that were applied since the start. */
+  get bytes(): number {
+    return this.#bytes;
   }
 
   members(): readonly RaftMember[] {
@@ -92,6 +98,7 @@ export class AppliedState {
     const content = isContent && data.length > 0 ? data : undefined;
     this.#options.machine.committed(entry.index, content);
     this.#index = entry.index;
+    this.#bytes += data.length;
   }
 
   #applyMembership(change: ConfChange): void {

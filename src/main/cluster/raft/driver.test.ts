@@ -9,6 +9,7 @@ import { REAL_TURNS, type Turns } from '../../base/kit/turns.ts';
 import { silentLog } from '../../log.ts';
 import type { StateMachine } from './applied-state.ts';
 import { RaftDriver } from './driver.ts';
+import type { SnapshotPolicy } from './snapshots.ts';
 import { bootstrapLog } from './bootstrap-log.ts';
 import { LmdbLog } from './log/lmdb-log.ts';
 
@@ -72,6 +73,7 @@ async function start(
   interval = 0,
   turns: Turns = REAL_TURNS,
   log = new LmdbLog(directory, KEY),
+  policy: Partial<SnapshotPolicy> = {},
 ): Promise<Running> {
   if (log.member() === undefined) await bootstrapLog(log, MEMBER, []);
   const machine = new Texts();
@@ -83,7 +85,7 @@ async function start(
     randBelow: () => 0,
     logger: silentLog,
     turns,
-    snapshotEvery: () => ({ interval, keep: 5 }),
+    snapshotEvery: () => ({ interval, keep: 5, ...policy }),
     send: (messages) => assert.deepEqual(messages, []),
     onLeadership: (now) => now && leads(),
     onFatal: (error) => assert.fail(String(error)),
@@ -170,6 +172,38 @@ test('snapshots are made on the way, the log before them goes, and a restart beg
     await using again = await start(directory);
     assert.deepEqual(again.machine.texts, texts);
     assert.deepEqual(again.driver.members(), [MEMBER]);
+  });
+});
+
+test('[LOG23] large entries are compacted by size, and the file stops growing', async () => {
+  await inDirectory(async (directory) => {
+    const [entryBytes, bytes] = [50_000, 1_000_000];
+    const log = new LmdbLog(directory, KEY);
+    await using running = await start(directory, 10_000, REAL_TURNS, log, { keep: 500, bytes });
+    const { driver, machine } = running;
+    for (let i = 0; i < 300; i += 1) {
+      machine.texts = [];
+      propose(driver, 'x'.repeat(entryBytes));
+      await machine.until(1);
+    }
+    assert.ok(log.sizeBytes() < 4 * bytes, `${log.sizeBytes()} bytes on disk`);
+    await driver.takeSnapshot();
+    assert.equal(log.lastIndex() - log.firstIndex() + 1, bytes / 4 / entryBytes);
+  });
+});
+
+test('[LOG23] the larger the state is, the more entries come between two snapshots', async (t) => {
+  await inDirectory(async (directory) => {
+    const log = new LmdbLog(directory, KEY);
+    const saves = t.mock.method(log, 'saveSnapshot');
+    await using running = await start(directory, 10_000, REAL_TURNS, log, { bytes: 1000 });
+    for (let i = 0; i < 100; i += 1) {
+      propose(running.driver, 'x'.repeat(1000));
+      await running.machine.until(i + 1);
+    }
+    // The state doubles between them.
+    const count = saves.mock.callCount();
+    assert.ok(count >= 4 && count <= 7, `${count} snapshots`);
   });
 });
 

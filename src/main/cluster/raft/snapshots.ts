@@ -12,17 +12,34 @@ import type { DurableLog, ReceivedSnapshot } from './log/durable-log.ts';
 import { openSnapshot, type SnapshotSource } from './snapshot-source.ts';
 import { SnapshotRequests } from './snapshot-requests.ts';
 
+export type SnapshotPolicy = {
+  /** Entries between snapshots. 0 disables snapshots, also those by size. */
+  readonly interval: number;
+  /** Entries that are kept before a snapshot, for slow followers. */
+  readonly keep: number;
+  /** Replaces `LOG_BYTES`. */
+  readonly bytes?: number;
+};
+
 export type SnapshotsOptions = {
   readonly log: DurableLog;
   readonly machine: StateMachine;
   readonly applied: AppliedState;
   readonly logger: Logger;
-  /** Entries between snapshots (0 disables them), and entries kept before one. Read each time. */
-  readonly every: () => { readonly interval: number; readonly keep: number };
+  /** Read each time. */
+  readonly every: () => SnapshotPolicy;
   readonly voters: () => readonly bigint[];
   /** Requests a call of `maybeTake` between two Readys. */
   readonly wake: () => void;
 };
+
+/**
+ * A snapshot is also due after this many bytes of entries, or as many as the last snapshot has if that is more. So
+ * writing snapshots costs at most about twice as much as writing the entries, however large the state is (LOG23).
+ */
+const LOG_BYTES = 32 * 1024 * 1024;
+/** The share of that which the entries for slow followers may take. */
+const KEPT_SHARE = 1 / 4;
 
 const NO_BYTES = new Uint8Array();
 
@@ -33,13 +50,25 @@ function* piecesOf(bodies: readonly Uint8Array[]): Generator<Uint8Array, void> {
   for (const body of bodies) yield* cutStore(body, PIECE_BYTES);
 }
 
+/** The index after which the log has at most `keep` entries and `keptBytes` up to `index`. */
+function lastToCompact(log: DurableLog, index: number, keep: number, keptBytes: number): number {
+  let bytes = 0;
+  for (let at = index; at > index - keep && at >= log.firstIndex(); at -= 1) {
+    bytes += log.entries(at, at + 1, Infinity)?.[0]?.data?.length ?? 0;
+    if (bytes > keptBytes) return at;
+  }
+  return index - keep;
+}
+
 export class Snapshots {
   readonly #options: SnapshotsOptions;
   /** The index of the newest snapshot. */
   #index = 0;
   /** The applied index at the last failure. The next attempt waits a full interval from it. */
   #failedAt = 0;
-  /** A member needs a snapshot, but the newest one does not include that member. */
+  /** The applied bytes at the newest snapshot, or at the last attempt. */
+  #bytesAt = 0;
+  /** A member needs a snapshot that includes it, or the log grew too large during the last one. */
   #wanted = false;
   #taking: Promise<void> | undefined;
   readonly #requests = new SnapshotRequests();
@@ -102,6 +131,7 @@ export class Snapshots {
   /** Called when the stored snapshot has been restored at startup. */
   restored(index: number): void {
     this.#index = index;
+    this.#bytesAt = this.#options.applied.bytes;
     this.#requests.made(index);
   }
 
@@ -120,12 +150,14 @@ export class Snapshots {
   /** Call only between Readys, so that a leader's snapshot cannot arrive while this one starts. */
   maybeTake(): void {
     const { applied, every, logger } = this.#options;
-    const { interval, keep } = every();
+    const policy = every();
+    const { interval, keep, bytes = LOG_BYTES } = policy;
     const last = Math.max(this.#index, this.#failedAt);
-    const isDue = interval > 0 && applied.index - last >= interval;
+    const isDue = (interval > 0 && applied.index - last >= interval) || this.#isLarge(policy);
     if (this.#taking !== undefined || !(isDue || this.isWanted)) return;
     this.#wanted = false;
-    this.#taking = this.#take(keep)
+    this.#bytesAt = applied.bytes;
+    this.#taking = this.#take(keep, bytes * KEPT_SHARE)
       .catch((error: unknown) => {
         logger.error({ error }, 'cannot create a raft snapshot');
         this.#failedAt = applied.index;
@@ -134,11 +166,18 @@ export class Snapshots {
       .finally(() => {
         this.#taking = undefined;
         this.#requests.made(this.#index);
+        // No further Ready may follow the entries that were applied meanwhile.
+        this.#wanted ||= this.#isLarge(policy);
         if (this.isWanted) this.#options.wake();
       });
   }
 
-  async #take(keep: number): Promise<void> {
+  #isLarge({ interval, bytes = LOG_BYTES }: SnapshotPolicy): boolean {
+    const { applied, log } = this.#options;
+    return interval > 0 && applied.bytes - this.#bytesAt >= Math.max(bytes, log.snapshotBytes());
+  }
+
+  async #take(keep: number, keptBytes: number): Promise<void> {
     const { log, machine, logger, applied } = this.#options;
     const { index } = applied;
     const term = log.term(index);
@@ -146,7 +185,8 @@ export class Snapshots {
     logger.debug({ index }, 'creating a raft snapshot');
     await log.saveSnapshot(applied.describe(term), machine.snapshot());
     this.#index = index;
-    logger.debug({ index: index - keep }, 'compacting the raft log');
-    await log.compact(index - keep);
+    const last = lastToCompact(log, index, keep, keptBytes);
+    logger.debug({ index: last }, 'compacting the raft log');
+    await log.compact(last);
   }
 }

@@ -6,6 +6,9 @@ import assert from 'node:assert/strict';
 import { PrefixMap } from './prefix-map.ts';
 import type { Stored, TableSchema } from './schema.ts';
 
+/** A larger encoding is mostly the data of a secret or config. It is quick to make, and would double their memory. */
+const CACHED_BYTES_MAX = 4096;
+
 /** A stored object with its lazily cached encoding. */
 export class Entry<T extends Stored> {
   readonly object: T;
@@ -26,7 +29,9 @@ export class Entry<T extends Stored> {
 
   /** The object's protobuf bytes, which must not be modified. */
   get bytes(): Uint8Array {
-    return (this.#bytes ??= this.#encode(this.object));
+    const bytes = this.#bytes ?? this.#encode(this.object);
+    if (bytes.length <= CACHED_BYTES_MAX) this.#bytes = bytes;
+    return bytes;
   }
 }
 

@@ -1,5 +1,7 @@
 /** What a node offers beside what its machine has: the operator's labels and resources. */
+import { memoryLimitBytes } from '../../../shared/host/memory-budget.ts';
 import type { ExecutorChoice } from '../../../shared/lanes/tasks.ts';
+import { LABELS } from '../../../shared/model/labels/table.ts';
 import type { Refusable } from '../../../shared/model/placement/host-refusals.ts';
 import type { GenericResource, NodeDescription } from '../../../shared/wire/gen/types.ts';
 import type { AgentControllers } from '../../orchestration/agent/agent.ts';
@@ -48,8 +50,9 @@ export function described(description: NodeDescription, offer: NodeOffer): NodeD
   };
 }
 
-/** The same controllers, which describe the node with its offer. */
+/** The same controllers, which describe the node with its offer and Skein's own memory limit. */
 export function withOffer(controllers: AgentControllers, offer: NodeOffer): AgentControllers {
+  const labels = { [LABELS.memoryLimit.key]: String(memoryLimitBytes()), ...offer.labels };
   return {
     assign: (tasks) => controllers.assign(tasks),
     remove: (ids) => controllers.remove(ids),
@@ -57,6 +60,6 @@ export function withOffer(controllers: AgentControllers, offer: NodeOffer): Agen
     changeConfigs: (...change) => controllers.changeConfigs(...change),
     replaceDependencies: (...all) => controllers.replaceDependencies(...all),
     logs: (...request) => controllers.logs(...request),
-    describe: async () => described(await controllers.describe(), offer),
+    describe: async () => described(await controllers.describe(), { ...offer, labels }),
   };
 }

@@ -195,6 +195,15 @@ export const STACK_RULES: ReadonlyMap<string, StackRule> = new Map([
       stack: scope.token.imagesFrom.includes(stack) ? stack : scope.only(stack),
     }),
   }),
+  ...[SERVICES.Releases.GetRoom, SERVICES.Releases.MakeRoom].map((method) =>
+    rule(method, {
+      request: (request, scope) => ({ ...request, stack: scope.only(request.stack) }),
+      response: (room, scope) => ({
+        ...room,
+        expiring: room.expiring.filter(({ stack }) => stack === scope.stack),
+      }),
+    }),
+  ),
   rule(Events.ReadHistory, {
     request: (request, scope) => ({ ...request, stack: scope.only(request.stack) }),
   }),

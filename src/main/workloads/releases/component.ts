@@ -4,6 +4,7 @@ import { type Handlers, implement, type Implementation } from '../../cluster/rpc
 import type { ReleasesContext } from './context.ts';
 
 const releases = () => import('./service.ts');
+const room = () => import('./room.ts');
 const locks = () => import('./locks.ts');
 
 /** @param ofData the calls that also need the stack's volumes */
@@ -16,6 +17,8 @@ export function releasesService(
     ...ofData,
     ListReleases: async ({ stack }) => (await releases()).list(context, stack),
     GetRelease: async (request) => (await releases()).get(context, request),
+    GetRoom: async (request) => (await room()).getRoom(context, request),
+    MakeRoom: async (request) => (await room()).makeRoom(context, request),
     LockStack: async (request, caller, call) =>
       (await locks()).lock(context, {
         ...request,

@@ -2,6 +2,7 @@
 import type { DesiredCluster } from '../../stack/cluster-file.ts';
 import type { VolumeProtection } from '../../stack/volume-settings.ts';
 import type { Consequence } from '../../wire/gen/consequences.ts';
+import type { RoomRequest } from '../../wire/gen/releases.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
 import type { VolumeMode } from '../../wire/gen/volume_records.ts';
 import type { Codec } from '../../wire/runtime.ts';
@@ -176,6 +177,8 @@ export type Plan = {
   readonly retired?: readonly string[];
   /** The databases that it creates or updates. Absent if there are none. */
   readonly databases?: readonly string[];
+  /** What its sent files need. Absent if it adds none. */
+  readonly room?: RoomRequest;
   /** For a rollback, the jobs that later releases have run. */
   readonly undoneJobs?: readonly Target[];
   /** To be shown before the plan is applied. Absent if there are none. */

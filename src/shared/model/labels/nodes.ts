@@ -12,6 +12,9 @@ export const NODES = {
   sentArchives: label('com.skein.sent-archives', ['engine'], {
     meaning: '`true` on workers that unpack the secrets with targets below `/.skein-archive`',
   }),
+  memoryLimit: label('com.skein.memory-limit', ['engine'], {
+    meaning: "The bytes of memory that Skein may use: the host's, or its cgroup's limit if lower",
+  }),
   joins: label('com.skein.joins', ['engine'], {
     meaning: "`true` on workers that can put a task into another service's namespaces",
   }),

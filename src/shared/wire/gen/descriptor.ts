@@ -3088,6 +3088,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['automatic', 'automatic', 72, 'bool', 'optional'],
     ['blameless', 'blameless', 73, 'bool', 'optional'],
     ['upgrades', 'upgrades', 74, 'string', 'repeated'],
+    ['expired', 'expired', 75, 'bool', 'optional'],
   ],
   'skein.v1.ReleaseSpecs': [
     ['services', 'services', 1, 'docker.swarmkit.v1.ServiceSpec', 'repeated'],
@@ -3206,6 +3207,20 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['check', 'check', 70, 'skein.v1.ReleaseCheck', 'optional'],
   ],
   'skein.v1.LockedStackResponse': [],
+  'skein.v1.RoomRequest': [
+    ['stack', 'stack', 1, 'string', 'optional'],
+    ['added_bytes', 'addedBytes', 2, 'uint64', 'optional'],
+    ['used_ids', 'usedIds', 3, 'string', 'repeated'],
+  ],
+  'skein.v1.ExpiringRelease': [
+    ['stack', 'stack', 1, 'string', 'optional'],
+    ['number', 'number', 2, 'uint32', 'optional'],
+  ],
+  'skein.v1.Room': [
+    ['refusal', 'refusal', 1, 'string', 'optional'],
+    ['expiring', 'expiring', 2, 'skein.v1.ExpiringRelease', 'repeated'],
+    ['budget_bytes', 'budgetBytes', 3, 'uint64', 'optional'],
+  ],
   'skein.v1.CarryRequest': [['message', 'message', 1, 'raftpb.Message', 'optional']],
   'skein.v1.CarryResponse': [],
   'skein.v1.WatchRoutesRequest': [['takes_counts', 'takesCounts', 150, 'bool', 'optional']],

@@ -518,10 +518,11 @@ export type Release = {
   readonly automatic: boolean;
   readonly blameless: boolean;
   readonly upgrades: readonly string[];
+  readonly expired: boolean;
 };
 
 const KNOWN_Release: ReadonlySet<number> = new Set([
-  1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 50, 70, 71, 72, 73, 74,
+  1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 50, 70, 71, 72, 73, 74, 75,
 ]);
 export const Release: Codec<Release> = {
   name: 'skein.v1.Release',
@@ -549,12 +550,17 @@ export const Release: Codec<Release> = {
       automatic: init.automatic ?? false,
       blameless: init.blameless ?? false,
       upgrades: [...(init.upgrades ?? [])],
+      expired: init.expired ?? false,
     };
   },
   encode: (message) => encodeWith(Release.write, message),
   decode: (bytes) => decodeWith('skein.v1.Release', Release.read, bytes),
   write(w: Writer, m: Release): void {
     let mark = 0;
+    if (m.expired !== false) {
+      w.bool(m.expired);
+      w.varint(600);
+    }
     for (let i = m.upgrades.length - 1; i >= 0; i -= 1) {
       w.string(m.upgrades[i]!);
       w.varint(594);
@@ -674,6 +680,7 @@ export const Release: Codec<Release> = {
     let _automatic: boolean = false;
     let _blameless: boolean = false;
     const _upgrades: string[] = [];
+    let _expired: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -747,6 +754,9 @@ export const Release: Codec<Release> = {
         case 594:
           _upgrades.push(r.string());
           break;
+        case 600:
+          _expired = r.bool();
+          break;
         default:
           r.skip(tag, KNOWN_Release);
       }
@@ -774,6 +784,7 @@ export const Release: Codec<Release> = {
       automatic: _automatic,
       blameless: _blameless,
       upgrades: _upgrades,
+      expired: _expired,
     };
   },
 };
@@ -2309,5 +2320,179 @@ export const LockedStackResponse: Codec<LockedStackResponse> = {
       }
     }
     return {};
+  },
+};
+
+export type RoomRequest = {
+  readonly stack: string;
+  readonly addedBytes: number;
+  readonly usedIds: readonly string[];
+};
+
+const KNOWN_RoomRequest: ReadonlySet<number> = new Set([1, 2, 3]);
+export const RoomRequest: Codec<RoomRequest> = {
+  name: 'skein.v1.RoomRequest',
+  create(init: Init<RoomRequest> = {}): RoomRequest {
+    return {
+      stack: init.stack ?? '',
+      addedBytes: init.addedBytes ?? 0,
+      usedIds: [...(init.usedIds ?? [])],
+    };
+  },
+  encode: (message) => encodeWith(RoomRequest.write, message),
+  decode: (bytes) => decodeWith('skein.v1.RoomRequest', RoomRequest.read, bytes),
+  write(w: Writer, m: RoomRequest): void {
+    for (let i = m.usedIds.length - 1; i >= 0; i -= 1) {
+      w.string(m.usedIds[i]!);
+      w.varint(26);
+    }
+    if (m.addedBytes !== 0) {
+      w.varint(m.addedBytes);
+      w.varint(16);
+    }
+    if (m.stack !== '') {
+      w.string(m.stack);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): RoomRequest {
+    let _stack: string = '';
+    let _addedBytes: number = 0;
+    const _usedIds: string[] = [];
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _stack = r.string();
+          break;
+        case 16:
+          _addedBytes = r.varint();
+          break;
+        case 26:
+          _usedIds.push(r.string());
+          break;
+        default:
+          r.skip(tag, KNOWN_RoomRequest);
+      }
+    }
+    return {
+      stack: _stack,
+      addedBytes: _addedBytes,
+      usedIds: _usedIds,
+    };
+  },
+};
+
+export type ExpiringRelease = {
+  readonly stack: string;
+  readonly number: number;
+};
+
+const KNOWN_ExpiringRelease: ReadonlySet<number> = new Set([1, 2]);
+export const ExpiringRelease: Codec<ExpiringRelease> = {
+  name: 'skein.v1.ExpiringRelease',
+  create(init: Init<ExpiringRelease> = {}): ExpiringRelease {
+    return {
+      stack: init.stack ?? '',
+      number: init.number ?? 0,
+    };
+  },
+  encode: (message) => encodeWith(ExpiringRelease.write, message),
+  decode: (bytes) => decodeWith('skein.v1.ExpiringRelease', ExpiringRelease.read, bytes),
+  write(w: Writer, m: ExpiringRelease): void {
+    if (m.number !== 0) {
+      w.varint(m.number);
+      w.varint(16);
+    }
+    if (m.stack !== '') {
+      w.string(m.stack);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): ExpiringRelease {
+    let _stack: string = '';
+    let _number: number = 0;
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _stack = r.string();
+          break;
+        case 16:
+          _number = r.uint32();
+          break;
+        default:
+          r.skip(tag, KNOWN_ExpiringRelease);
+      }
+    }
+    return {
+      stack: _stack,
+      number: _number,
+    };
+  },
+};
+
+export type Room = {
+  readonly refusal: string;
+  readonly expiring: readonly ExpiringRelease[];
+  readonly budgetBytes: number;
+};
+
+const KNOWN_Room: ReadonlySet<number> = new Set([1, 2, 3]);
+export const Room: Codec<Room> = {
+  name: 'skein.v1.Room',
+  create(init: Init<Room> = {}): Room {
+    return {
+      refusal: init.refusal ?? '',
+      expiring: (init.expiring ?? []).map((v) => ExpiringRelease.create(v)),
+      budgetBytes: init.budgetBytes ?? 0,
+    };
+  },
+  encode: (message) => encodeWith(Room.write, message),
+  decode: (bytes) => decodeWith('skein.v1.Room', Room.read, bytes),
+  write(w: Writer, m: Room): void {
+    let mark = 0;
+    if (m.budgetBytes !== 0) {
+      w.varint(m.budgetBytes);
+      w.varint(24);
+    }
+    for (let i = m.expiring.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      ExpiringRelease.write(w, m.expiring[i]!);
+      w.close(mark);
+      w.varint(18);
+    }
+    if (m.refusal !== '') {
+      w.string(m.refusal);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): Room {
+    let inner = 0;
+    let _refusal: string = '';
+    const _expiring: ExpiringRelease[] = [];
+    let _budgetBytes: number = 0;
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _refusal = r.string();
+          break;
+        case 18:
+          _expiring.push(ExpiringRelease.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
+        case 24:
+          _budgetBytes = r.varint();
+          break;
+        default:
+          r.skip(tag, KNOWN_Room);
+      }
+    }
+    return {
+      refusal: _refusal,
+      expiring: _expiring,
+      budgetBytes: _budgetBytes,
+    };
   },
 };

@@ -67,7 +67,7 @@ export const releaseRow = (release: Release): ReleaseRow => ({
   ...(release.upgrades.length > 0 && { upgrades: release.upgrades }),
   error: clipped(release.error),
   isCurrent: release.current,
-  isRestorable: release.restorable,
+  isRestorable: release.restorable && !release.expired,
   isBroken:
     ['failed', 'interrupted'].includes(release.outcome) && (release.undone || !release.blameless),
 });

@@ -8,6 +8,9 @@ const BYTES_MIN = BYTES_MAX / 2;
 /** What `trim` keeps at least, so that a slightly lagging follower is served from memory. */
 const RECENT = { entries: 1024, bytes: 2 * 1024 * 1024 } as const;
 
+/** What `trim` keeps at most, because the parts of sent files make large entries. */
+const RECENT_BYTES_MAX = 4 * 1024 * 1024;
+
 export class EntryCache {
   #entries: Entry[] = [];
   #bytes = 0;
@@ -52,12 +55,14 @@ export class EntryCache {
 
   /** Forgets the entries before `end`, except recent ones. */
   trim(end: number): void {
-    const most = Math.min(end - this.first, this.#entries.length - RECENT.entries);
+    const stored = end - this.first;
+    const most = this.#entries.length - RECENT.entries;
     let drop = 0;
     let bytes = this.#bytes;
     for (const old of this.#entries) {
+      const isTooLarge = bytes > RECENT_BYTES_MAX;
       bytes -= sizeOf(old);
-      if (drop >= most || bytes < RECENT.bytes) break;
+      if (drop >= stored || (!isTooLarge && (drop >= most || bytes < RECENT.bytes))) break;
       drop += 1;
     }
     this.#drop(0, drop);

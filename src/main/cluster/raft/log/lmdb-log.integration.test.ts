@@ -230,6 +230,16 @@ test('[LOG19] old entries leave memory without a compaction, and stay readable',
   assert.equal(new Set(saved).intersection(new Set(read)).size, 1024);
 });
 
+test('[LOG19] few large entries stay in memory', async () => {
+  await using at = await place();
+  await using log = await at.open();
+  const saved = entries(1, 20, 512 * 1024);
+  await log.save(persist(saved));
+  const read = allFrom(log, 1);
+  assert.equal(read.length, 20);
+  assert.equal(new Set(saved).intersection(new Set(read)).size, 8);
+});
+
 test('[LOG2] entries that are replaced while the database is written are never read again', async () => {
   await using at = await place();
   await using log = await at.open();

@@ -16,6 +16,7 @@ import {
 import { type Finding, unlessAllowed } from './finding.ts';
 import { labelFindings } from './labels.ts';
 import type { Ownership } from './ownership.ts';
+import { checkQuota } from './quota.ts';
 import { serviceFindings } from './service-spec.ts';
 
 const SHOWN_MAX = 8;
@@ -140,4 +141,5 @@ export function checkNewPayload(
     ...unlessAllowed(isOwn, `the name ${name}`),
     ...unlessAllowed(!('driver' in spec) || spec.driver === undefined, 'a secret driver'),
   ]);
+  checkQuota(own, spec);
 }

@@ -1,5 +1,6 @@
 /** A deployer's commands on the socket that `dial-stdio --as` would join, at a follower. */
 import assert from 'node:assert/strict';
+import { randomBytes } from 'node:crypto';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { mkdtempDisposable } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -7,6 +8,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { Config } from '@oclif/core';
 import { Nodes, STEADY_LEADER } from '../../../../../test/support/nodes.ts';
+import { SENT_LABEL } from '../../../../shared/client/deploy/versions.ts';
 import { archivesOf } from '../../../../shared/model/data/sent-archives.ts';
 import { containerOf, withContainer } from '../../../../shared/spec/edit.ts';
 import { Node } from '../../../../shared/wire/gen/objects.ts';
@@ -471,6 +473,51 @@ test('a deployer', async (t) => {
     assert.deepEqual((await GetSentPreview({ volume: 'shop_dir-conf', outline })).failures, []);
     await assert.rejects(ListSentArchives({ stack: 'blog' }), DENIED);
     await assert.rejects(GetSentPreview({ volume: 'blog_dir-conf', outline }), DENIED);
+  });
+
+  await t.test('[TOK31] [RLS100] [RLS102] cannot fill the memory of a small manager', async () => {
+    const store = leader.manager?.store ?? assert.fail();
+    // Its budget is 100 kB.
+    const description = { resources: { memoryBytes: 800_000 } };
+    const small = Node.create({ id: 'small', role: NodeRole.MANAGER, description });
+    const spec = { ...small.spec, desiredRole: NodeRole.MANAGER };
+    await store.update((tx) => tx.nodes.create({ ...small, spec }));
+    const sent = { 'com.docker.stack.namespace': 'blog', [SENT_LABEL]: './a' };
+    const send = (bytes: number): Promise<string> => {
+      writeFileSync(join(directory.path, 'conf/a'), randomBytes(bytes));
+      return deploy(ci, service('volumes: [./conf:/conf]', '', 'files'));
+    };
+    const annotations = { name: 'blog_file-a', labels: sent };
+    await admin.control.CreateSecret({ spec: { annotations, data: randomBytes(50_000) } });
+    for (let count = 0; count < 4; count += 1) assert.doesNotMatch(await send(21_000), /expire/);
+    assert.match(await send(21_000), /releases? [\d, ]+ of stack shop expires? early/);
+    assert.match(await skein(ci, 'stack:history', 'shop'), /, expired/);
+    const { releases } = await admin.releases.ListReleases({ stack: 'shop' });
+    const number = String(releases.find(({ expired }) => expired)?.number);
+    await assert.rejects(skein(ci, 'stack:rollback', 'shop', number), /has expired/);
+    await assert.rejects(send(70_000), /build the files into the image/);
+    assert.deepEqual((await admin.releases.ListReleases({ stack: 'shop' })).releases, releases);
+
+    const request = { stack: 'blog', addedBytes: 30_000 };
+    await assert.rejects(deployer.releases.MakeRoom(request), DENIED);
+    await createToken(admin, { name: 'blog', role: 'deployer', stack: 'blog' });
+    using blog = connect(await open('blog'));
+    assert.notDeepEqual((await admin.releases.GetRoom(request)).expiring, []);
+    assert.deepEqual((await blog.releases.GetRoom(request)).expiring, []);
+
+    const labels = { 'com.docker.stack.namespace': 'blog' };
+    const create = (name: string, more = {}) =>
+      blog.control.CreateSecret({
+        spec: { annotations: { name, labels: { ...labels, ...more } }, data: randomBytes(20_000) },
+      });
+    const FULL = { code: Code.RESOURCE_EXHAUSTED };
+    await create('blog_a');
+    await assert.rejects(create('blog_b'), FULL);
+    const { secret = assert.fail() } = await create('blog_c', sent);
+    const relabelled = { annotations: { name: 'blog_c', labels } };
+    const target = { secretId: secret.id, secretVersion: secret.meta.version };
+    await assert.rejects(blog.control.UpdateSecret({ ...target, spec: relabelled }), FULL);
+    await store.update((tx) => tx.nodes.remove('small'));
   });
 
   await t.test('[TOK21] runs no task as a process of a host', async () => {

@@ -30,6 +30,7 @@ import {
 } from './checks.ts';
 import { unlessAllowed } from './finding.ts';
 import { type Ownership, repositoryOf } from './ownership.ts';
+import { checkQuota } from './quota.ts';
 import { isStackPolicyName, stackPolicyName } from '../../../../shared/model/data/stack-policy.ts';
 import { changesBackups, endsInheritedBackups } from '../../../workloads/volumes/stack-policies.ts';
 
@@ -160,7 +161,9 @@ export const DEPLOYER_RULES: ReadonlyMap<string, StackRule> = new Map([
   ),
   checked(Control.UpdateSecret, ({ secretId, spec }, own) => {
     requireOwn(own, 'secret', secretId);
-    checkPayloadLabels(own, required(spec, 'the secret spec'));
+    const next = required(spec, 'the secret spec');
+    checkPayloadLabels(own, next);
+    checkQuota(own, next, own.view.secrets.get(secretId)?.spec);
   }),
   checked(Control.RemoveSecret, ({ secretId }, own) => requireOwn(own, 'secret', secretId)),
 
@@ -172,7 +175,9 @@ export const DEPLOYER_RULES: ReadonlyMap<string, StackRule> = new Map([
   ),
   checked(Control.UpdateConfig, ({ configId, spec }, own) => {
     requireOwn(own, 'config', configId);
-    checkPayloadLabels(own, required(spec, 'the config spec'));
+    const next = required(spec, 'the config spec');
+    checkPayloadLabels(own, next);
+    checkQuota(own, next, own.view.configs.get(configId)?.spec);
   }),
   checked(Control.RemoveConfig, ({ configId }, own) => requireOwn(own, 'config', configId)),
 

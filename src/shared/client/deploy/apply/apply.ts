@@ -1,5 +1,5 @@
 /** Executes a plan. */
-import { Code, hasCode, RpcError, retryingConflicts } from '../../../rpc/errors.ts';
+import { Code, hasCode, RpcError, retryingConflicts, unless } from '../../../rpc/errors.ts';
 import type { Service } from '../../../wire/gen/objects.ts';
 import { ConfigSpec, NetworkSpec, SecretSpec, ServiceSpec } from '../../../wire/gen/specs.ts';
 import type { Cluster } from '../../cluster.ts';
@@ -238,7 +238,8 @@ class Execution {
 
   async #remove({ kind, id, name, awaitsTasks }: StepOf<'remove'>): Promise<void> {
     const { control } = this.#cluster;
-    if (kind === 'secret') await control.RemoveSecret({ secretId: id });
+    // The leader may have removed an unused sent file to make room.
+    if (kind === 'secret') await unless(Code.NOT_FOUND, control.RemoveSecret({ secretId: id }));
     else if (kind === 'config') await control.RemoveConfig({ configId: id });
     else if (kind === 'service') {
       await control.RemoveService({ serviceId: id });

@@ -13,6 +13,7 @@ import { newVolumeWarnings } from '../warnings/new-volumes.ts';
 import { planConfigs, planSecrets } from './payloads.ts';
 import { platformWarnings } from '../warnings/platform-warnings.ts';
 import { planPruning } from './pruning.ts';
+import { planRoom, roomFor } from './room.ts';
 import { readReruns } from '../warnings/reruns.ts';
 import { planServices } from './services.ts';
 import { type ClusterState, readState } from '../state.ts';
@@ -43,6 +44,7 @@ type Drafted = {
   readonly draft: Draft;
   readonly planned: Plan['services'];
   readonly ofFiles: readonly Consequence[];
+  readonly room: Plan['room'];
 };
 
 function draftOf(
@@ -82,6 +84,7 @@ function draftOf(
   return {
     draft,
     planned,
+    room: roomFor(draft, objects.secrets),
     ofFiles: [
       ...started,
       ...ofPolicy,
@@ -91,7 +94,7 @@ function draftOf(
   };
 }
 
-function finished({ draft, planned, ofFiles }: Drafted, checked: readonly Consequence[]): Plan {
+function finished({ draft, planned, ofFiles, room }: Drafted, checked: readonly Consequence[]): Plan {
   const found = [...checked, ...ofFiles];
   const { refusals, changes, steps, warnings, differences } = draft;
   for (const { severity, service: name, text } of found)
@@ -111,6 +114,7 @@ function finished({ draft, planned, ofFiles }: Drafted, checked: readonly Conseq
         steps,
         services: planned,
         ...draft.runs,
+        ...(room && { room }),
         ...(databases.length > 0 && { databases }),
         ...(warnings.length > 0 && { warnings }),
         ...(draft.notes.length > 0 && { notes: draft.notes }),
@@ -137,5 +141,6 @@ export async function planDeploy(
   const checked = isEmpty ? [] : await checkChange(cluster, change);
   const restored = options?.isRollback === true ? change.specs : [];
   const reruns = await readReruns(cluster.control, current.services, restored);
+  if (drafted.room) await planRoom(cluster, drafted.draft, drafted.room);
   return finished(drafted, [...checked, ...reruns]);
 }

@@ -1,0 +1,24 @@
+/** How many bytes of sent files the managers can hold (RLS100). */
+import { SENT_LABEL } from '../../../shared/client/deploy/versions.ts';
+import { LABELS } from '../../../shared/model/labels/table.ts';
+import type { Node } from '../../../shared/wire/gen/objects.ts';
+import type { SecretSpec } from '../../../shared/wire/gen/specs.ts';
+import { NodeRole } from '../../../shared/wire/gen/types.ts';
+import type { View } from '../../cluster/store/view.ts';
+
+/** A manager holds each byte once, and up to three times while it receives a snapshot. */
+const MEMORY_SHARE = 1 / 8;
+
+/** Older managers and Docker Engines report only the host's memory. */
+const memoryOf = ({ description }: Node): number =>
+  Number(description?.engine?.labels[LABELS.memoryLimit.key]) ||
+  description?.resources?.memoryBytes ||
+  Number.MAX_SAFE_INTEGER;
+
+export function sentBudgetBytes(view: View): number {
+  const managers = [...view.nodes.all()].filter(({ role }) => role === NodeRole.MANAGER);
+  return Math.floor(Math.min(Number.MAX_SAFE_INTEGER, ...managers.map(memoryOf)) * MEMORY_SHARE);
+}
+
+export const isSent = ({ annotations }: Pick<SecretSpec, 'annotations'>): boolean =>
+  SENT_LABEL in annotations.labels;
