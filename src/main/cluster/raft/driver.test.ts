@@ -70,10 +70,9 @@ class CrampedLog extends LmdbLog {
 
 async function start(
   directory: string,
-  interval = 0,
+  every: number | SnapshotPolicy = 0,
   turns: Turns = REAL_TURNS,
   log = new LmdbLog(directory, KEY),
-  policy: Partial<SnapshotPolicy> = {},
 ): Promise<Running> {
   if (log.member() === undefined) await bootstrapLog(log, MEMBER, []);
   const machine = new Texts();
@@ -85,7 +84,7 @@ async function start(
     randBelow: () => 0,
     logger: silentLog,
     turns,
-    snapshotEvery: () => ({ interval, keep: 5, ...policy }),
+    snapshotEvery: () => (typeof every === 'number' ? { interval: every, keep: 5 } : every),
     send: (messages) => assert.deepEqual(messages, []),
     onLeadership: (now) => now && leads(),
     onFatal: (error) => assert.fail(String(error)),
@@ -179,7 +178,8 @@ test('[LOG23] large entries are compacted by size, and the file stops growing', 
   await inDirectory(async (directory) => {
     const [entryBytes, bytes] = [50_000, 1_000_000];
     const log = new LmdbLog(directory, KEY);
-    await using running = await start(directory, 10_000, REAL_TURNS, log, { keep: 500, bytes });
+    const policy = { interval: 10_000, keep: 500, bytes };
+    await using running = await start(directory, policy, REAL_TURNS, log);
     const { driver, machine } = running;
     for (let i = 0; i < 300; i += 1) {
       machine.texts = [];
@@ -196,7 +196,8 @@ test('[LOG23] the larger the state is, the more entries come between two snapsho
   await inDirectory(async (directory) => {
     const log = new LmdbLog(directory, KEY);
     const saves = t.mock.method(log, 'saveSnapshot');
-    await using running = await start(directory, 10_000, REAL_TURNS, log, { bytes: 1000 });
+    const policy = { interval: 10_000, keep: 5, bytes: 1000 };
+    await using running = await start(directory, policy, REAL_TURNS, log);
     for (let i = 0; i < 100; i += 1) {
       propose(running.driver, 'x'.repeat(1000));
       await running.machine.until(i + 1);

@@ -70,7 +70,9 @@ function select(view: View, request: RoomRequest, nowMs: number) {
   });
   const removed: Secret[] = [];
   while (excess > 0) {
-    const [largest] = stacks.toSorted((a, b) => bytesOf(b.groups.flat()) - bytesOf(a.groups.flat()));
+    const [largest] = stacks.toSorted(
+      (a, b) => bytesOf(b.groups.flat()) - bytesOf(a.groups.flat()),
+    );
     const group = largest?.groups.shift();
     if (group === undefined) break;
     removed.push(...group);

@@ -94,7 +94,10 @@ function draftOf(
   };
 }
 
-function finished({ draft, planned, ofFiles, room }: Drafted, checked: readonly Consequence[]): Plan {
+function finished(
+  { draft, planned, ofFiles, room }: Drafted,
+  checked: readonly Consequence[],
+): Plan {
   const found = [...checked, ...ofFiles];
   const { refusals, changes, steps, warnings, differences } = draft;
   for (const { severity, service: name, text } of found)
