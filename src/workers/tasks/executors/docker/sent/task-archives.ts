@@ -2,6 +2,7 @@
 import { access, constants, stat } from 'node:fs/promises';
 import { join, posix } from 'node:path';
 import type Docker from 'dockerode';
+import { collectBufferGarbage } from '../../../../../shared/host/buffer-garbage.ts';
 import { call } from '../../../../../shared/host/docker/calls.ts';
 import {
   EMPTY_DIRECTORY,
@@ -165,6 +166,7 @@ export class TaskArchives {
     if (this.#places.length === 0) return;
     const user = await containerUser(docker, docker.getContainer(containerId), cancellation);
     this.keptFiles.length = 0;
+    collectBufferGarbage();
     for (const place of this.#places) {
       const archive = this.#archiveAt(place.target);
       await withVolume(place, cancellation, async (volume) => {
@@ -172,6 +174,8 @@ export class TaskArchives {
         await this.#fill(volume, place, { container: containerId, archive, user, active });
       });
     }
+    // Only then has this call released the last archive.
+    setImmediate(collectBufferGarbage);
   }
 
   /**
