@@ -166,7 +166,6 @@ export class TaskArchives {
     if (this.#places.length === 0) return;
     const user = await containerUser(docker, docker.getContainer(containerId), cancellation);
     this.keptFiles.length = 0;
-    collectBufferGarbage();
     for (const place of this.#places) {
       const archive = this.#archiveAt(place.target);
       await withVolume(place, cancellation, async (volume) => {
