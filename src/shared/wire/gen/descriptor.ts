@@ -1595,6 +1595,34 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['id', 'id', 1, 'string', 'optional'],
     ['since_ms', 'sinceMs', 2, 'uint64', 'optional'],
   ],
+  'skein.v1.BackupStarts': [
+    ['terms', 'terms', 1, 'skein.v1.BackupStarts.Term', 'repeated'],
+    ['recent_ids', 'recentIds', 2, 'string', 'repeated'],
+    ['forgotten_up_to', 'forgottenUpTo', 3, 'uint32', 'optional'],
+  ],
+  'skein.v1.BackupStarts.Term': [
+    ['id', 'id', 1, 'string', 'optional'],
+    ['last', 'last', 2, 'uint32', 'optional'],
+  ],
+  'skein.v1.UnknownBackup': [
+    ['id', 'id', 1, 'string', 'optional'],
+    ['point_id', 'pointId', 2, 'string', 'optional'],
+    ['stack', 'stack', 3, 'string', 'optional'],
+    ['data_at', 'dataAt', 4, 'google.protobuf.Timestamp', 'optional'],
+    ['is_decided', 'isDecided', 5, 'bool', 'optional'],
+  ],
+  'skein.v1.UnknownBackups': [
+    ['target_id', 'targetId', 1, 'string', 'optional'],
+    ['name', 'name', 2, 'string', 'optional'],
+    ['backups', 'backups', 3, 'skein.v1.UnknownBackup', 'repeated'],
+  ],
+  'skein.v1.RemovedRepositories': [
+    ['repositories', 'repositories', 1, 'skein.v1.RemovedRepositories.Entry', 'repeated'],
+  ],
+  'skein.v1.RemovedRepositories.Entry': [
+    ['record_id', 'recordId', 1, 'string', 'optional'],
+    ['stacks', 'stacks', 2, 'string', 'repeated'],
+  ],
   'skein.v1.BackupRepository': [
     ['location', 'location', 1, 'string', 'optional'],
     ['target_id', 'targetId', 2, 'string', 'optional'],
@@ -1662,6 +1690,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['is_incomplete', 'isIncomplete', 9, 'bool', 'optional'],
     ['point', 'point', 10, 'skein.v1.BackupPoint', 'optional'],
     ['is_of_other_cluster', 'isOfOtherCluster', 11, 'bool', 'optional'],
+    ['is_unknown', 'isUnknown', 12, 'bool', 'optional'],
   ],
   'skein.v1.BackupPoint': [
     ['stack', 'stack', 1, 'string', 'optional'],
@@ -1779,6 +1808,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
   'skein.v1.ResumeBackupsResponse': [
     ['targets', 'targets', 1, 'string', 'repeated'],
     ['resumed_heartbeats', 'resumedHeartbeats', 2, 'bool', 'optional'],
+    ['had_unknown_backups', 'hadUnknownBackups', 3, 'bool', 'optional'],
   ],
   'skein.v1.FinishRestoreRequest': [
     ['record_id', 'recordId', 1, 'string', 'optional'],
@@ -2476,6 +2506,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['digest', 'digest', 3, 'string', 'optional'],
     ['platforms', 'platforms', 4, 'skein.v1.PlatformImage', 'repeated'],
     ['pushed_at', 'pushedAt', 5, 'google.protobuf.Timestamp', 'optional'],
+    ['is_built', 'isBuilt', 6, 'bool', 'optional'],
   ],
   'skein.v1.StoredImage': [
     ['record', 'record', 1, 'skein.v1.ImageRecord', 'optional'],
@@ -2489,6 +2520,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['name', 'name', 1, 'string', 'optional'],
     ['tag', 'tag', 2, 'string', 'optional'],
     ['configs', 'configs', 3, 'bytes', 'repeated'],
+    ['is_built', 'isBuilt', 4, 'bool', 'optional'],
   ],
   'skein.v1.CommitImageResponse': [['image', 'image', 1, 'skein.v1.StoredImage', 'optional']],
   'skein.v1.ListImagesRequest': [],
@@ -2666,6 +2698,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['is_used', 'isUsed', 7, 'bool', 'optional'],
     ['is_portable', 'isPortable', 8, 'bool', 'optional'],
     ['left_on', 'leftOn', 9, 'skein.v1.VolumePlace', 'optional'],
+    ['stack', 'stack', 10, 'string', 'optional'],
   ],
   'skein.v1.TaskMounts': [
     ['task_id', 'taskId', 1, 'string', 'optional'],
@@ -3159,6 +3192,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['restore', 'restore', 9, 'string', 'repeated'],
     ['lacking', 'lacking', 10, 'string', 'repeated'],
     ['job_releases', 'jobReleases', 11, 'uint32', 'repeated'],
+    ['unknown_point_id', 'unknownPointId', 12, 'string', 'optional'],
   ],
   'skein.v1.LockStackRequest': [
     ['stack', 'stack', 1, 'string', 'optional'],
@@ -3988,6 +4022,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['start_checks', 'startChecks', 45, 'skein.v1.StartCheck', 'repeated'],
     ['receives_files', 'receivesFiles', 115, 'bool', 'optional'],
     ['has_only_sent_files', 'hasOnlySentFiles', 140, 'bool', 'optional'],
+    ['is_external', 'isExternal', 200, 'bool', 'optional'],
     ['refilled_at', 'refilledAt', 141, 'google.protobuf.Timestamp', 'optional'],
     ['rewinds', 'rewinds', 170, 'skein.v1.VolumeRewind', 'repeated'],
     ['joint_restore', 'jointRestore', 160, 'skein.v1.JointRestore', 'optional'],
@@ -4144,6 +4179,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['name', 'name', 3, 'string', 'optional'],
     ['directory', 'directory', 4, 'string', 'optional'],
     ['round', 'round', 5, 'uint32', 'optional'],
+    ['stack', 'stack', 30, 'string', 'optional'],
   ],
   'skein.v1.VolumePlace': [
     ['node_id', 'nodeId', 1, 'string', 'optional'],
@@ -4328,6 +4364,17 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['kept_because', 'keptBecause', 1, 'string', 'optional'],
     ['failed', 'failed', 2, 'bool', 'optional'],
   ],
+  'skein.v1.RemoveStackDataRequest': [
+    ['stack', 'stack', 1, 'string', 'optional'],
+    ['dry_run', 'dryRun', 2, 'bool', 'optional'],
+    ['volumes', 'volumes', 3, 'string', 'repeated'],
+  ],
+  'skein.v1.RemoveStackDataResponse': [
+    ['volumes', 'volumes', 1, 'string', 'repeated'],
+    ['anonymous_mounts', 'anonymousMounts', 2, 'skein.v1.AnonymousMount', 'repeated'],
+    ['notes', 'notes', 3, 'string', 'repeated'],
+    ['left', 'left', 4, 'string', 'repeated'],
+  ],
   'skein.v1.SetVolumeSettingsRequest': [
     ['name', 'name', 1, 'string', 'optional'],
     ['settings', 'settings', 2, 'skein.v1.VolumeSettings', 'optional'],
@@ -4364,6 +4411,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['uncopied_names', 'uncopiedNames', 5, 'string', 'repeated'],
     ['unverified', 'unverified', 6, 'bool', 'optional'],
     ['start_problem', 'startProblem', 45, 'string', 'optional'],
+    ['lost_migrations', 'lostMigrations', 60, 'string', 'repeated'],
   ],
   'skein.v1.DrainVolumesRequest': [
     ['node_id', 'nodeId', 1, 'string', 'optional'],

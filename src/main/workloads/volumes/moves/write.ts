@@ -1,5 +1,5 @@
 /** Stores the transitions of records. */
-import { VolumeDiscard, type VolumeRecord } from '../../../../shared/wire/gen/volume_records.ts';
+import { VolumeDiscard } from '../../../../shared/wire/gen/volume_records.ts';
 import type { Stored } from '../../../cluster/store/record-kind.ts';
 import type { Transaction } from '../../../cluster/store/transaction.ts';
 import { volumeDiscards, volumeRecords } from '../stored.ts';
@@ -8,14 +8,14 @@ import type { Directory, Transition } from './transitions.ts';
 /** Has nodes delete directories of a volume, whenever they are reachable. */
 export function discard(
   tx: Transaction,
-  { id: recordId, value: { name } }: Stored<Pick<VolumeRecord, 'name'>>,
+  { id: recordId, value: { name, stack = '' } }: Stored<{ name: string; stack?: string }>,
   directories: readonly Directory[],
   newId: () => string,
 ): void {
   for (const { place, directory } of directories) {
     if (place === undefined || directory === '' || tx.nodes.get(place.nodeId) === undefined)
       continue;
-    const value = VolumeDiscard.create({ nodeId: place.nodeId, recordId, name, directory });
+    const value = VolumeDiscard.create({ nodeId: place.nodeId, recordId, name, directory, stack });
     volumeDiscards.create(tx, newId(), value);
   }
 }
