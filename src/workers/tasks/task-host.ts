@@ -14,7 +14,6 @@ import {
   type ToTasks,
 } from '../../shared/lanes/tasks.ts';
 import { NO_STORAGE, type NodeStorage, type VolumeRequest } from '../../shared/lanes/volumes.ts';
-import { collectBufferGarbage } from '../../shared/host/buffer-garbage.ts';
 import { Config, Secret, Task } from '../../shared/wire/gen/objects.ts';
 import { PullImageRequest } from '../../shared/wire/gen/registries.ts';
 import { NodeDescription, TaskStatus } from '../../shared/wire/gen/types.ts';
@@ -145,7 +144,6 @@ export class TaskHost {
       case 'secrets':
         for (const id of message.drop) this.#dependencies.dropSecret(id);
         for (const bytes of message.put) this.#dependencies.putSecret(Secret.decode(bytes));
-        collectBufferGarbage();
         break;
       case 'configs':
         for (const id of message.drop) this.#dependencies.dropConfig(id);

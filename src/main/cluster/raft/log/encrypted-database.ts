@@ -2,7 +2,6 @@
 import { closeSync, openSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { open, type Database as Table, type Key, type RootDatabase } from 'lmdb';
-import { collectBufferGarbage } from '../../../../shared/host/buffer-garbage.ts';
 import { isDiskFailure } from '../../../../shared/kit/why.ts';
 import { diskError } from '../../../base/kit/disk-error.ts';
 import { hasRoom } from '../../../base/kit/disk-room.ts';
@@ -67,7 +66,6 @@ export class EncryptedDatabase implements AsyncDisposable {
   async write(puts: () => void): Promise<void> {
     this.#requireWritable();
     await this.#root.batch(puts).catch(failed);
-    collectBufferGarbage();
   }
 
   /** Runs `run` in its own transaction, which sees all earlier writes. Resolves when durable. */

@@ -2,7 +2,6 @@
 import { access, constants, stat } from 'node:fs/promises';
 import { join, posix } from 'node:path';
 import type Docker from 'dockerode';
-import { collectBufferGarbage } from '../../../../../shared/host/buffer-garbage.ts';
 import { call } from '../../../../../shared/host/docker/calls.ts';
 import {
   EMPTY_DIRECTORY,
@@ -173,8 +172,6 @@ export class TaskArchives {
         await this.#fill(volume, place, { container: containerId, archive, user, active });
       });
     }
-    // Only then has this call released the last archive.
-    setImmediate(collectBufferGarbage);
   }
 
   /**
