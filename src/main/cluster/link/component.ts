@@ -17,7 +17,7 @@ export function linksComponent(links: NodeLinks, { store, security }: LinksConte
   const watches = new DisposableStack();
   let { rootPem } = security.credentials;
   const onIdentity = (): void => {
-    if (security.credentials.rootPem !== rootPem) links.closeAll();
+    if (security.credentials.rootPem !== rootPem) links.rootChanged();
     ({ rootPem } = security.credentials);
   };
   return {

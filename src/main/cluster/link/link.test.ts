@@ -6,6 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { TLSSocket } from 'node:tls';
 import { Code } from '../../../shared/rpc/errors.ts';
 import { Node } from '../../../shared/wire/gen/objects.ts';
+import { certificateRequest, newKey } from '../../base/x509/certificates.ts';
 import { realEnv } from '../../env.ts';
 import { silentLog } from '../../log.ts';
 import { type Caller, Role } from '../rpc/authorise.ts';
@@ -15,6 +16,7 @@ import { type Credentials, listenTcp } from '../rpc/listener.ts';
 import { implement } from '../rpc/service.ts';
 import { linksComponent } from './component.ts';
 import { ManagerLinks } from './manager-links.ts';
+import { OLD_ROOT_MS } from './old-root.ts';
 import { linkChange, type Linked, linked } from './testing/linked.ts';
 
 const CALL = { timeoutMs: 30_000 };
@@ -158,6 +160,97 @@ test('[LNK3] a new root closes the links, a renewal of the manager does not, and
   while (bench.links.get('a') === undefined) await linkChange(bench.links, 'a');
   assert.equal(await ask(bench, 'a'), 'a');
 });
+
+/** Node `a`, with a call that stays open until `finish`. Later calls are answered at once. */
+async function withOpenCall(bench: Linked) {
+  const { root, organization } = bench.cluster;
+  const [entered, released] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+  let calls = 0;
+  const service = implement('CA', {
+    GetRootCACertificate: async () => {
+      const number = (calls += 1);
+      entered.resolve();
+      if (number === 1) await released.promise;
+      return { certificate: Buffer.from(`call ${number}`) };
+    },
+  });
+  let credentials = await bench.cluster.member('a', Role.WORKER);
+  const node = await bench.add('a', [service], {
+    identity: () => ({ nodeId: 'a', organization, roles: [Role.WORKER], credentials }),
+  });
+  const open = bench.links.client('a', 'CA').GetRootCACertificate({});
+  await entered.promise;
+  async function reconnect(change: Partial<Credentials>): Promise<void> {
+    credentials = { ...credentials, ...change };
+    const opened = linkChange(bench.links, 'a');
+    node.reconnect();
+    await opened;
+  }
+  async function renew(): Promise<void> {
+    const keyPem = await newKey();
+    const name = { nodeId: 'a', organization, role: Role.WORKER };
+    const time = { nowMs: Date.now(), expiryMs: 200 * 86_400_000 };
+    await reconnect({ keyPem, certificatePem: root.issue(certificateRequest(keyPem), name, time) });
+  }
+  async function finish(): Promise<string> {
+    released.resolve();
+    return Buffer.from((await open).certificate).toString();
+  }
+  return { node, open, reconnect, renew, finish };
+}
+
+test('[LNK66] a call outlasts the renewal of its node, and the earlier link then closes', async () => {
+  await using bench = await linked();
+  const { renew, finish } = await withOpenCall(bench);
+  await renew();
+  assert.equal(await ask(bench, 'a'), 'call 2');
+  const earlierClosed = linkChange(bench.links, 'a');
+  assert.equal(await finish(), 'call 1');
+  await earlierClosed;
+  assert.equal(await ask(bench, 'a'), 'call 3');
+});
+
+test('[LNK3] [LNK66] a replaced link ends with its node, its manager or its certificate', async (t) => {
+  const endings: readonly ((bench: Linked, node: ManagerLinks) => unknown)[] = [
+    ({ links }) => links.close('a'),
+    (_, node) => node.setManagers([]),
+    ({ links }) => {
+      t.mock.timers.enable({ apis: ['Date'], now: Date.now() + 100 * 86_400_000 });
+      assert.ok(links.get('a'));
+    },
+  ];
+  for (const end of endings) {
+    await using bench = await linked();
+    const { node, open, renew } = await withOpenCall(bench);
+    await renew();
+    end(bench, node);
+    await assert.rejects(open, { code: Code.UNAVAILABLE });
+  }
+});
+
+test('[LNK67] a call outlasts a change of the root', async () => {
+  await using bench = await linked();
+  const { reconnect, finish } = await withOpenCall(bench);
+  bench.links.rootChanged();
+  await reconnect({ rootPem: `${bench.cluster.root.certificatePem}\n` });
+  const earlierClosed = linkChange(bench.links, 'a');
+  assert.equal(await finish(), 'call 1');
+  await earlierClosed;
+  assert.equal(await ask(bench, 'a'), 'call 2');
+});
+
+for (const end of ['manager', 'node']) {
+  test(`[LNK67] the ${end} closes a link of the old root after an hour, despite its calls`, async (t) => {
+    await using bench = await linked();
+    const { open, reconnect } = await withOpenCall(bench);
+    t.mock.timers.enable({ apis: ['setTimeout'] });
+    if (end === 'manager') bench.links.rootChanged();
+    else await reconnect({ rootPem: `${bench.cluster.root.certificatePem}\n` });
+    t.mock.timers.tick(OLD_ROOT_MS);
+    t.mock.timers.reset();
+    await assert.rejects(open, { code: Code.UNAVAILABLE });
+  });
+}
 
 test('[LNK4] an oversized or malformed greeting closes the link', async () => {
   await using bench = await linked();

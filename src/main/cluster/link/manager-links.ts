@@ -13,6 +13,7 @@ import type { Credentials } from '../rpc/listener.ts';
 import type { Implementation } from '../rpc/service.ts';
 import { subjectField } from '../../base/x509/chains.ts';
 import { LinkServer } from './link-server.ts';
+import { closeAfterOldRoot } from './old-root.ts';
 
 /** The delay before the next dial is random, below a bound that doubles. A link that lasted resets it. */
 const REDIAL = { firstMs: 500, maxMs: 8000, lastedMs: 10_000 } as const;
@@ -32,14 +33,25 @@ export type ManagerLinksOptions = {
 /** `host:port`, or the absolute path of the control socket of the node's own manager. */
 type Address = string;
 
+const isLocal = (address: Address): boolean => address.startsWith('/');
+
 const closeOf = (socket: TLSSocket): Promise<void> =>
   socket.destroyed ? Promise.resolve() : new Promise((resolve) => socket.once('close', resolve));
+
+type Link = {
+  readonly address: Address;
+  readonly managerId: string;
+  /** The root CA that has verified the manager. */
+  readonly rootPem: string;
+  /** Aborted when the node dials a replacement. */
+  readonly dialer: AbortSignal;
+};
 
 export class ManagerLinks {
   readonly #options: ManagerLinksOptions;
   readonly #dialers = new Map<Address, AbortController>();
-  /** The open links by the manager's node ID. */
-  readonly #open = new Map<string, TLSSocket>();
+  /** Includes replaced links, which stay open for their calls. */
+  readonly #open = new Map<TLSSocket, Link>();
   /** Created with the first call. */
   #server: LinkServer | undefined;
   #isStopped = false;
@@ -55,8 +67,9 @@ export class ManagerLinks {
       dialer.abort();
       this.#dialers.delete(address);
     }
-    for (const [nodeId, socket] of this.#open) {
-      if (this.#options.isManager?.(nodeId) === false) socket.destroy();
+    for (const [socket, { address, managerId }] of this.#open) {
+      if (!addresses.includes(address) || this.#options.isManager?.(managerId) === false)
+        socket.destroy();
     }
     for (const address of addresses) {
       if (this.#isStopped || this.#dialers.has(address)) continue;
@@ -66,10 +79,18 @@ export class ManagerLinks {
     }
   }
 
-  /** Closes every link and dials again with the current certificate and root. */
+  /** Dials again with the current certificate and root. Each manager closes the earlier link when its calls have ended. */
   reconnect(): void {
     const addresses = [...this.#dialers.keys()];
-    this.setManagers([]);
+    // The link to the node's own manager uses no certificate.
+    for (const address of addresses.filter((each) => !isLocal(each))) {
+      this.#dialers.get(address)?.abort();
+      this.#dialers.delete(address);
+    }
+    const { rootPem } = this.#options.identity().credentials;
+    for (const [socket, link] of this.#open) {
+      if (link.rootPem !== rootPem && !isLocal(link.address)) closeAfterOldRoot(socket);
+    }
     this.setManagers(addresses);
   }
 
@@ -103,14 +124,14 @@ export class ManagerLinks {
   #dial(address: Address, signal: AbortSignal): Promise<TLSSocket> {
     // With h2 on offer, a manager without links completes the handshake and logs no failure.
     const protocols = [LINK.protocol, 'h2'];
-    if (address.startsWith('/')) return dial({ to: 'socket', path: address, protocols }, signal);
+    if (isLocal(address)) return dial({ to: 'socket', path: address, protocols }, signal);
     const { credentials: identity } = this.#options.identity();
     return dial({ to: 'manager', address, rootPem: identity.rootPem, identity, protocols }, signal);
   }
 
-  /** Resolves when the connection has ended. */
+  /** Resolves when the connection has ended. The signal does not close a link that is being served. */
   async #hold(socket: TLSSocket, address: Address, signal: AbortSignal): Promise<void> {
-    const close = (): void => void socket.destroy();
+    const close = (): void => void (this.#open.has(socket) || socket.destroy());
     signal.addEventListener('abort', close, { once: true });
     try {
       signal.throwIfAborted();
@@ -128,7 +149,7 @@ export class ManagerLinks {
   #managerAt(socket: TLSSocket, address: Address): Caller {
     const { nodeId, organization } = this.#options.identity();
     const common = { organization, remoteAddress: address, forwardedBy: undefined };
-    if (address.startsWith('/')) return { ...common, nodeId, roles: [Role.MANAGER], local: true };
+    if (isLocal(address)) return { ...common, nodeId, roles: [Role.MANAGER], local: true };
     const leaf = socket.getPeerX509Certificate();
     const field = (name: 'CN' | 'O' | 'OU'): readonly string[] =>
       leaf === undefined ? [] : subjectField(leaf, name);
@@ -141,13 +162,18 @@ export class ManagerLinks {
   }
 
   async #serve(socket: TLSSocket, manager: Caller, signal: AbortSignal): Promise<void> {
-    const other = this.#open.get(manager.nodeId);
-    if (other?.destroyed === false) {
+    const { nodeId: managerId, remoteAddress: address } = manager;
+    const [other] =
+      [...this.#open].find(
+        ([{ destroyed }, link]) =>
+          link.managerId === managerId && !link.dialer.aborted && !destroyed,
+      ) ?? [];
+    if (other !== undefined) {
       // A second address of a manager that is linked already.
       socket.destroy();
       return await closeOrAbort(other, signal);
     }
-    const { services, log } = this.#options;
+    const { services, identity, log } = this.#options;
     const names = services.map(({ service }) => service);
     const hello = { version: manifest.version, services: names };
     socket.write(frame(LinkHello.encode(hello)));
@@ -155,9 +181,10 @@ export class ManagerLinks {
       socket.pause().unshift(first);
       (this.#server ??= new LinkServer(services, log)).serve(socket, manager);
     });
-    this.#open.set(manager.nodeId, socket);
+    const { rootPem } = identity().credentials;
+    this.#open.set(socket, { address, managerId, rootPem, dialer: signal });
     await closeOf(socket);
-    if (this.#open.get(manager.nodeId) === socket) this.#open.delete(manager.nodeId);
+    this.#open.delete(socket);
   }
 }
 

@@ -15,6 +15,7 @@ import { LINK } from '../rpc/connection.ts';
 import type { LinkPeer } from '../rpc/admission.ts';
 import { readHello } from './hello.ts';
 import { noLink, nodeName } from './no-link.ts';
+import { closeAfterOldRoot } from './old-root.ts';
 
 /** A node may have several links: one that died behind NAT is noticed later than its replacement arrives. */
 const LINKS_PER_NODE_MAX = 4;
@@ -49,6 +50,11 @@ type Link = {
 /** Listens to an idle link, on which a node has nothing to send. */
 function destroySocket(this: TLSSocket): void {
   this.destroy();
+}
+
+function closeWhenIdle({ channel, socket }: Link): void {
+  if (channel === undefined) socket.destroy();
+  else channel.whenIdle(() => socket.destroy());
 }
 
 export class NodeLinks {
@@ -144,14 +150,17 @@ export class NodeLinks {
     for (const { socket } of this.#links.get(nodeId) ?? []) socket.destroy();
   }
 
-  /** Closes every link. Nodes dial again, and their certificates are verified anew. */
-  closeAll(): void {
-    for (const nodeId of this.#links.keys()) this.close(nodeId);
+  /** Closes every link after its calls. Nodes dial again, and the new root verifies their certificates. */
+  rootChanged(): void {
+    for (const link of [...this.#links.values()].flat()) {
+      closeAfterOldRoot(link.socket);
+      closeWhenIdle(link);
+    }
   }
 
   stop(): void {
     this.#isStopped = true;
-    this.closeAll();
+    for (const nodeId of this.#links.keys()) this.close(nodeId);
   }
 
   async #greet(nodeId: string, link: Link): Promise<void> {
@@ -162,6 +171,11 @@ export class NodeLinks {
       return;
     }
     link.socket.on('data', destroySocket);
+    // New calls use this link, so those with the node's earlier certificates are no longer needed.
+    const links = this.#links.get(nodeId) ?? [];
+    for (const earlier of links.slice(0, Math.max(0, links.indexOf(link)))) {
+      if (earlier.expiresMs !== link.expiresMs) closeWhenIdle(earlier);
+    }
     this.#changed(nodeId);
   }
 
