@@ -8,6 +8,7 @@ import type { VolumeRecord } from '../../src/shared/wire/gen/volume_records.ts';
 import { socketsDirectory } from './container-sockets.ts';
 import { Daemon } from './daemon.ts';
 import { DockerEngine } from './dockerd.ts';
+import { FAKE_CLOCK } from './fake-clock.ts';
 import { WAIT_MS } from './hosts.ts';
 import type { LabNetwork, Namespace } from './lab-network.ts';
 import { run, tryRun } from './run.ts';
@@ -214,14 +215,7 @@ export class StoredHost {
 /** The variables with which libfaketime shifts the wall clock. */
 function clockAt(nowMs: number): string[] {
   const seconds = Math.round((nowMs - Date.now()) / 1000);
-  return [
-    // The loader expands $LIB. The `faketime` command fails if an ended process with its PID has left a semaphore.
-    'LD_PRELOAD=/usr/$LIB/faketime/libfaketimeMT.so.1',
-    `FAKETIME=${seconds < 0 ? '' : '+'}${seconds}`,
-    'DONT_FAKE_MONOTONIC=1',
-    'FAKETIME_FORCE_MONOTONIC_FIX=0',
-    'FAKETIME_DISABLE_SHM=1',
-  ];
+  return [...FAKE_CLOCK, `FAKETIME=${seconds < 0 ? '' : '+'}${seconds}`];
 }
 
 /** The secrets and Skein's own records in a cluster's backup: their content, by name. */

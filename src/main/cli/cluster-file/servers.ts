@@ -14,6 +14,7 @@ import { isUp } from '../hosts/readiness.ts';
 import { recordHosts } from '../remote/context-hosts.ts';
 import { timeoutMsOf } from '../rollout/wait.ts';
 import { advertises } from '../setup/address-choice.ts';
+import { isReplaced, mustRejoin, REPLACED } from '../setup/rejoin.ts';
 import { plannedPublicAddresses, publicAddressNotes, redetectedLabels } from './addresses.ts';
 import { type ClusterState, roleOf, silentManagers, userLabels } from './cluster-state.ts';
 import type { Server } from './file.ts';
@@ -75,18 +76,27 @@ export const programItems = (
     return [...items, { kind: 'add', subject, detail: packages.join(', '), run }];
   });
 
-/** Repeats the set-up of a node, if an earlier one was interrupted or its address differs. */
-function setupItems(server: Member, node: Node, installer: Installer): readonly Item[] {
+/** Repeats the set-up of a node, if an earlier one was interrupted, its address differs or its certificate has expired. */
+function setupItems(
+  server: Member,
+  node: Node,
+  state: ClusterState,
+  installer: Installer,
+): readonly Item[] {
   const { advertise_addr: ip, facts, address } = server;
   const change = {
     kind: 'change',
     subject: subjectOf(server),
     run: ({ socket }: Session) => installer.join(socket, server, roleOf(node)),
   } as const;
+  // A node that the user has stopped stays stopped.
+  const isExpired = facts.activeUnits.length > 0 && mustRejoin(facts, node, state.nodes);
+  if (isExpired && isReplaced(facts, node)) return [leftover(server, REPLACED)];
   if (ip !== undefined && !advertises(node, ip)) {
     const danger = `Skein restarts there, and the other nodes must reach it at ${ip}`;
     return [{ ...change, detail: `advertise ${advertisedAddress(node)} -> ${ip}`, danger }];
   }
+  if (isExpired) return [{ ...change, detail: 'restart it to renew its expired certificate' }];
   if (facts.hasUnfinishedFile || facts.isJoining)
     return [{ ...change, detail: 'finish its set-up' }];
   // Such a node reports no port that could be tested.
@@ -218,7 +228,7 @@ export function serverItems(
           rootCommand(server.address, 'skein leave'),
         ),
       ),
-    ...eachNode((server, node) => setupItems(server, node, installer)),
+    ...eachNode((server, node) => setupItems(server, node, state, installer)),
     ...eachNode((server, node) => roleItems(server, node, state, installer)),
     ...manager.map((server) => asManager(server, state, join(server))),
     ...worker.map(join),

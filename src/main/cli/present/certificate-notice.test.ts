@@ -23,7 +23,10 @@ test('the end of a certificate is told 30 days ahead of nodes that are away, and
   assert.equal(notice(10, READY), 'its certificate expires in 10 days');
   assert.equal(notice(31, DOWN), '');
   assert.equal(notice(29, DOWN), 'its certificate expires in 4 weeks');
-  assert.match(notice(-3, DOWN), /^its certificate expired 3 days ago: start it with --join-/);
+  assert.match(
+    notice(-3, DOWN),
+    /^its certificate expired 3 days ago: bring it back with "skein node add /,
+  );
   assert.equal(certificateNotice(Node.create(), nowMs), '');
   const status = { state: IssuanceStatusState.PENDING, err: 'https://ca is away' };
   const waiting = Node.create({ certificate: { status } });

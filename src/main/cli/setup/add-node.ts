@@ -25,6 +25,7 @@ import { closedLines, type PortResult } from './paths.ts';
 import { findPeers, type Logins, type Peer } from './peers.ts';
 import { type Endpoint, endpointOf } from './ports.ts';
 import { redirect, redirectWorkers } from './redirect.ts';
+import { mustRejoin, rejoin } from './rejoin.ts';
 import { settleLeader } from './shared-network.ts';
 import type { Role } from './units.ts';
 
@@ -148,13 +149,14 @@ export async function addNode(addition: Addition): Promise<Added> {
   const facts = await inspectBootedHost(setup.address, (line) => setup.report(line));
   const existing = existingNode(addition, facts, cluster.id, nodes);
   const joinedAs = existing?.spec.desiredRole === NodeRole.MANAGER ? 'manager' : role;
+  const isExpired = existing !== undefined && mustRejoin(facts, existing, nodes);
   const isUnfinished =
     existing !== undefined && facts.isJoining && joinedAs === role && !isReady(existing, role);
   const host = await inspectNetwork(setup.address);
   const others = nodes.filter(({ id }) => id !== existing?.id);
   let peers = await findPeers(setup, others, addition);
   let node: Node;
-  if (facts.identity === undefined || isUnfinished) {
+  if (facts.identity === undefined || (isUnfinished && !isExpired)) {
     ({ node, peers } = await joinCluster({ ...addition, facts, host, peers, leader, token }));
   } else {
     const unit = await setup.resume(facts, facts.identity);
@@ -169,13 +171,17 @@ export async function addNode(addition: Addition): Promise<Added> {
       status,
       joinAddress: address,
     });
-    if (existing !== undefined && joinedAs === 'worker' && !isReady(existing, joinedAs))
+    if (isExpired) await rejoin(setup, { host, facts, node: existing, cluster, address });
+    else if (existing !== undefined && joinedAs === 'worker' && !isReady(existing, joinedAs))
       await redirect(setup, host, facts, address);
     node = await setup.untilListed(control, unit, joinedAs, setup.givenAddress);
   }
   await setup.removeToken();
   node = await setup.label(control, node.id, host);
-  for (const { id } of others.filter((other) => addition.hosts[other.id] === setup.address.text))
+  // Docker's managers give a worker with an expired certificate a new ID.
+  const isEarlier = ({ id }: Node): boolean =>
+    id !== node.id && (id === existing?.id || addition.hosts[id] === setup.address.text);
+  for (const { id } of nodes.filter(isEarlier))
     setup.report(
       `warning: the host's earlier node is still listed; remove it with "skein node retire --no-uninstall ${id}"`,
     );

@@ -42,6 +42,7 @@ export type Facts = {
   /** The engine of the Docker snap runs, or starts at boot. */
   readonly hasSnapDocker: boolean;
   readonly isInSwarm: boolean;
+  readonly certificate: X509Certificate | undefined;
   readonly identity: Identity | undefined;
   /** The roles whose unit is running or restarting. */
   readonly activeUnits: readonly Role[];
@@ -106,17 +107,21 @@ export const valuesOf = (output: string, key: string): readonly string[] =>
     .flatMap((line) => (line.startsWith(`${key}=`) ? line.slice(key.length + 1) : []));
 
 /** @throws CommandError for a certificate that cannot be read: the state directory is not empty */
-export function identityIn(output: string): Identity | undefined {
+function certificateIn(output: string): X509Certificate | undefined {
   const [encoded = ''] = valuesOf(output, 'certificate');
   if (encoded === '') return undefined;
-  let certificate: X509Certificate;
   try {
-    certificate = new X509Certificate(Buffer.from(encoded, 'base64'));
+    return new X509Certificate(Buffer.from(encoded, 'base64'));
   } catch {
     throw new CommandError(
       `cannot read the node certificate in the host's ${STATE_DIR}; the state directory is damaged`,
     );
   }
+}
+
+export function identityIn(output: string): Identity | undefined {
+  const certificate = certificateIn(output);
+  if (certificate === undefined) return undefined;
   const field = (name: string): string => subjectField(certificate, name)[0] ?? '';
   const role = field('OU') === 'swarm-manager' ? 'manager' : 'worker';
   return { clusterId: field('O'), nodeId: field('CN'), role };
@@ -139,6 +144,7 @@ export function factsIn(output: string): Facts {
     docker: docker === 'running' || docker === 'stopped' ? docker : 'absent',
     hasSnapDocker: all('snap').some((state) => state === 'active' || state === 'enabled'),
     isInSwarm: !['', 'inactive'].includes(last('swarm')),
+    certificate: certificateIn(output),
     identity: identityIn(output),
     activeUnits: ROLES.filter((role) => all('active').includes(role)),
     enabledUnits: ROLES.filter((role) => all('enabled').includes(role)),

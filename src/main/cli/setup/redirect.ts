@@ -9,11 +9,34 @@ import { flagIn, withFlag } from './address-options.ts';
 import { type Facts, inspectHost } from './facts.ts';
 import { type Host, inspectNetwork } from './host-network.ts';
 import { type HostSetup, isReady } from './host-setup.ts';
-import { readUnit } from './node-addresses.ts';
+import { readUnit, type Unit } from './node-addresses.ts';
 import { endpointOf, probeTcp } from './ports.ts';
 import { configureScript, environmentLines, startScript, unitName } from './units.ts';
 
-/** Restarts the node with this join address, unless its own one still works. Its tasks keep running. */
+/** The unit's own join address if that still works, or else `address`. */
+export async function workingJoinAddress(host: Host, unit: Unit, address: string): Promise<string> {
+  const written = flagIn(unit.options, 'join-addr') ?? '';
+  const old = endpointOf(written);
+  if (written === address || old === undefined) return address;
+  return (await probeTcp(host.shell, old)) === 'open' ? written : address;
+}
+
+/** The node's other options stay, and its tasks keep running. */
+export async function restartToJoin(
+  setup: HostSetup,
+  { role, options, binary, advertiseLines }: Unit,
+  purpose: string,
+  { address, token }: { readonly address: string; readonly token?: string },
+): Promise<void> {
+  setup.report(`restarting ${unitName(role)} ${purpose}`);
+  await runScript(setup.address, `${configureScript(role)}\n${startScript(role, binary)}`, {
+    action: `restart ${unitName(role)}`,
+    asRoot: true,
+    input: environmentLines([withFlag(options, 'join-addr', address)], token) + advertiseLines,
+  });
+}
+
+/** Restarts the node with this join address, unless its own one still works. */
 export async function redirect(
   setup: HostSetup,
   host: Host,
@@ -22,17 +45,8 @@ export async function redirect(
 ): Promise<void> {
   const unit = await readUnit(host, facts);
   if (unit === undefined || endpointOf(address) === undefined) return;
-  const { role, options, binary, advertiseLines } = unit;
-  const written = flagIn(options, 'join-addr') ?? '';
-  const old = endpointOf(written);
-  if (written === address || (old !== undefined && (await probeTcp(host.shell, old)) === 'open'))
-    return;
-  setup.report(`restarting ${unitName(role)} to reach the manager at ${address}`);
-  await runScript(setup.address, `${configureScript(role)}\n${startScript(role, binary)}`, {
-    action: 'change the join address',
-    asRoot: true,
-    input: environmentLines([withFlag(options, 'join-addr', address)], undefined) + advertiseLines,
-  });
+  if ((await workingJoinAddress(host, unit, address)) !== flagIn(unit.options, 'join-addr'))
+    await restartToJoin(setup, unit, `to reach the manager at ${address}`, { address });
 }
 
 export type Move = {

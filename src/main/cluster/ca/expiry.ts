@@ -1,5 +1,6 @@
 /** When a certificate needs an operator's attention. Connected nodes renew theirs in time. */
 import { X509Certificate } from 'node:crypto';
+import { skeinCommand } from '../../../shared/client/diagnosis/diagnosis.ts';
 import { isEngineNode } from '../../../shared/model/nodes/engines.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 
@@ -25,6 +26,10 @@ export const warnFromMs = ({ from, to }: Life, isRenewed: boolean): number =>
 
 export const issueErrorText = (err: string): string => `cannot issue its certificate: ${err}`;
 
+/** Brings back a Skein node whose certificate has expired. */
+export const rejoinCommand = ({ status }: Node): string =>
+  skeinCommand('node', 'add', `ssh://root@${status.addr || 'HOST'}`);
+
 /** What to do about a node whose certificate has expired. */
 export const expiredAdvice = (node: Node): string =>
-  isEngineNode(node) ? 'it must rejoin the cluster' : 'start it with --join-addr and --join-token';
+  isEngineNode(node) ? 'it must rejoin the cluster' : `bring it back with "${rejoinCommand(node)}"`;

@@ -11,10 +11,10 @@ import { parseCertificates, subjectField } from '../../base/x509/chains.ts';
 
 const textOf = (bytes: Uint8Array): string => Buffer.from(bytes).toString();
 
-/** The public key of the node's certificate, or of its CSR if it has none yet. */
-function keyOf({ certificate: { certificate, csr } }: Node): KeyObject | undefined {
-  if (certificate.length === 0) return parseRequest(textOf(csr)).key;
-  return parseCertificates(textOf(certificate))[0]?.publicKey;
+/** Whether this is the public key of the node's certificate, or of its CSR if it has none yet. */
+export function hasKey({ certificate: { certificate, csr } }: Node, key: KeyObject): boolean {
+  if (certificate.length === 0) return parseRequest(textOf(csr)).key.equals(key);
+  return parseCertificates(textOf(certificate))[0]?.publicKey.equals(key) === true;
 }
 
 /**
@@ -29,7 +29,7 @@ export function isManagersLast(
   const node = nodes.get(subjectField(leaf, 'CN').at(0) ?? '');
   const areManagers =
     node?.role === NodeRole.MANAGER && subjectField(leaf, 'OU').includes(Role.MANAGER);
-  return areManagers && keyOf(node)?.equals(leaf.publicKey) === true;
+  return areManagers && hasKey(node, leaf.publicKey);
 }
 
 /** The known node that `csr` is from, if any. The signer refuses an invalid request later. */
@@ -40,7 +40,7 @@ export function returningNode(
   try {
     const { key, name } = parseRequest(textOf(csr));
     const node = name === undefined ? undefined : find(name);
-    return node !== undefined && keyOf(node)?.equals(key) === true ? node : undefined;
+    return node !== undefined && hasKey(node, key) ? node : undefined;
   } catch (error) {
     if (error instanceof CertificateError) return undefined;
     throw error;

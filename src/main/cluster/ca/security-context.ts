@@ -131,6 +131,10 @@ export class SecurityContext {
   }
 }
 
+export const REJOIN =
+  'run "skein node add ssh://USER@HOST" for this host, or restart the node with --join-addr and ' +
+  '--join-token ("skein cluster token worker" on a manager prints both); it keeps its ID';
+
 /** The node's certificate has expired, so renewing it requires a join token. */
 export class ExpiredError extends CertificateError {
   readonly identity: NodeIdentity;
@@ -139,9 +143,7 @@ export class ExpiredError extends CertificateError {
     const day = new Date(identity.notAfterMs).toISOString();
     super(
       `the node certificate expired on ${day}, and this host's clock reads ` +
-        `${new Date(nowMs).toISOString()}. If the clock is right, restart the node with ` +
-        '--join-addr and --join-token ("skein cluster token worker" on a manager prints both); ' +
-        'it keeps its ID',
+        `${new Date(nowMs).toISOString()}. If the clock is right, ${REJOIN}`,
     );
     this.identity = identity;
   }

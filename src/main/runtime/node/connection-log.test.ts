@@ -49,7 +49,7 @@ test('[NODE31] a cause that the operator must fix is named once', () => {
     [{}, 'certificate signed by unknown authority', /root CA.*must join again/],
     [{}, 'certificate (a - b) is not valid at c', /clock.*"clock":"1970/],
     [{ notBeforeMs: 1e9 }, 'closed', /clock.*"clock":"1970/],
-    [{ notAfterMs: 1 }, 'closed', /expired.*clock.*must join again/],
+    [{ notAfterMs: 1 }, 'closed', /expired.*clock.*must join again: run "skein node add /],
     [{ notAfterMs: 1, role: Role.MANAGER }, 'closed', /^cannot reach/],
   ] as const;
   for (const [identity, reason, expected] of cases) {

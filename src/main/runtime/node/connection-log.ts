@@ -1,5 +1,5 @@
 /** Logs when a node loses its managers, why, and when it has one again (NODE31). */
-import type { NodeIdentity } from '../../cluster/ca/security-context.ts';
+import { type NodeIdentity, REJOIN } from '../../cluster/ca/security-context.ts';
 import type { Log } from '../../log.ts';
 import { Role } from '../../cluster/rpc/authorise.ts';
 
@@ -17,7 +17,7 @@ const WARNINGS = {
     `twice while this node was down, or the cluster was replaced, the node must join again: ${JOIN_AGAIN}`,
   expired:
     "this node's certificate has expired according to this host's clock. If the clock is right, the node " +
-    'must join again: restart it with --join-addr and --join-token, and it keeps its ID',
+    `must join again: ${REJOIN}`,
   clock:
     "cannot connect to a manager: a certificate is not valid at the time on this host's clock. " +
     'Check the clocks of this host and the manager; retrying',

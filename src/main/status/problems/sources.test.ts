@@ -344,7 +344,8 @@ test('[PRB10] certificates are problems before they expire, and until they are r
   assert.equal(await onDay(84), '');
   assert.match(await onDay(86), /^certificate\/node\/a: its certificate expires at .*not renewed/);
   assert.ok(millisOf(lab.list?.problems[0]?.since) > startMs);
-  assert.match(await onDay(101), /expired at .*: start it with --join-addr/);
+  assert.match(await onDay(101), /expired at .*: bring it back with "skein node add /);
+  assert.match(lab.list?.problems[0]?.command ?? '', /^skein node add ssh:/);
   await lab.write((tx) => {
     const node = tx.nodes.get('a') ?? assert.fail();
     tx.nodes.update({ ...node, certificate: { ...node.certificate, certificate: validFor(900) } });

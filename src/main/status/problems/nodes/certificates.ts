@@ -1,6 +1,7 @@
 /** Node certificates and the root CA certificate, when they are about to expire or cannot be issued. */
 import { nodeName, skeinCommand } from '../../../../shared/client/diagnosis/diagnosis.ts';
 import { bytesEqual } from '../../../../shared/kit/deep-equal.ts';
+import { isEngineNode } from '../../../../shared/model/nodes/engines.ts';
 import { NODE_MESSAGE } from '../../../../shared/model/nodes/node-status.ts';
 import { millisOf, secondText } from '../../../../shared/model/time.ts';
 import type { Cluster, Node } from '../../../../shared/wire/gen/objects.ts';
@@ -10,6 +11,7 @@ import {
   issueErrorText,
   type Life,
   lifeOf,
+  rejoinCommand,
   warnFromMs,
 } from '../../../cluster/ca/expiry.ts';
 import type { Change } from '../../../cluster/store/transaction.ts';
@@ -49,7 +51,9 @@ function ofNode(node: Node, life: Life | undefined, nowMs: number): Found | unde
     : `, unless the clock is wrong: its date is ${secondText(nowMs).slice(0, 10)}`;
   const advice = life.to > nowMs ? pending : expiredAdvice(node) + doubt;
   const reason = `its certificate ${expiryText(life, nowMs)}: ${advice}`;
-  return { ...common, cause: life.to > nowMs ? 'expiring' : 'expired', sinceMs, reason };
+  if (life.to > nowMs) return { ...common, cause: 'expiring', sinceMs, reason };
+  const command = isEngineNode(node) ? common.command : rejoinCommand(node);
+  return { ...common, cause: 'expired', sinceMs, reason, command };
 }
 
 function ofRoot({ id }: Cluster, life: Life | undefined, nowMs: number): Found | undefined {

@@ -1,0 +1,71 @@
+import assert from 'node:assert/strict';
+import { existsSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { test, type TestContext } from 'node:test';
+import { Parser } from '@oclif/core';
+import { timestampOf } from '../../../shared/model/time.ts';
+import { Cluster, Node } from '../../../shared/wire/gen/objects.ts';
+import { NodeRole, NodeStatusState } from '../../../shared/wire/gen/types.ts';
+import { testCluster } from '../../cluster/ca/testing/identities.ts';
+import { Role } from '../../cluster/rpc/authorise.ts';
+import { localSsh } from '../../cluster/ssh/testing/local-ssh.ts';
+import { type Facts, factsIn } from './facts.ts';
+import { networkIn } from './host-network.ts';
+import { HostSetup, setupFlags } from './host-setup.ts';
+import { mustRejoin, rejoin } from './rejoin.ts';
+import { JOINING_NOTE } from './units.ts';
+
+const DAY_MS = 86_400_000;
+const { member } = await testCluster();
+const certificateOf = async (role: Role): Promise<Buffer> =>
+  Buffer.from((await member('n', role)).certificatePem);
+const certificate = await certificateOf(Role.WORKER);
+const node = Node.create({ id: 'n', certificate: { certificate } });
+const factsWith = (pem: Buffer, unit = 'active=worker'): Facts =>
+  factsIn(`certificate=${pem.toString('base64')}\n${unit}`);
+
+const managerOn = (day: number): readonly Node[] => [
+  Node.create({ meta: { updatedAt: timestampOf(Date.now() + day * DAY_MS) } }),
+];
+
+test('[SET120] only a worker that is down and has an expired certificate needs a token', async () => {
+  const facts = factsWith(certificate);
+  const ready = Node.create({ ...node, status: { state: NodeStatusState.READY } });
+  assert.equal(mustRejoin(facts, node, managerOn(91)), true);
+  assert.equal(mustRejoin(facts, node, managerOn(89)), false);
+  assert.equal(mustRejoin(facts, ready, managerOn(91)), false);
+  const ofManager = factsWith(await certificateOf(Role.MANAGER));
+  assert.equal(mustRejoin(ofManager, node, managerOn(91)), false);
+});
+
+const shell = async (): Promise<string> => 'SKEIN_OPTIONS="--label a=b"\n';
+
+/** Its host records the input of each script, and runs none. */
+async function setUp(t: TestContext) {
+  const { address, directory } = localSsh(t, { login: 'cat >input; echo skein-script-output' });
+  const { flags } = await Parser.parse([], { flags: setupFlags });
+  const setup = new HostSetup(address.text, flags, () => undefined);
+  const host = { ...networkIn(''), name: 'h', ssh: undefined, shell };
+  const cluster = Cluster.create({ rootCa: { joinTokens: { worker: 'W', manager: 'M' } } });
+  return {
+    input: join(directory, 'input'),
+    run: (facts: Facts, recorded = node): Promise<void> =>
+      rejoin(setup, { host, facts, node: recorded, cluster, address: '10.0.0.2:2377' }),
+  };
+}
+
+test('[SET120] the node keeps its options, and gets the token of its current role', async (t) => {
+  const { input, run } = await setUp(t);
+  const lines = `SKEIN_OPTIONS="--label a=b --join-addr 10.0.0.2:2377"\n${JOINING_NOTE}\n`;
+  await run(factsWith(certificate));
+  assert.equal(readFileSync(input, 'utf8'), `${lines}SKEIN_JOIN_TOKEN=W\n`);
+  await run(factsWith(certificate), { ...node, role: NodeRole.MANAGER });
+  assert.equal(readFileSync(input, 'utf8'), `${lines}SKEIN_JOIN_TOKEN=M\n`);
+});
+
+test('[SET121] a host with another key, or without a unit, is not changed', async (t) => {
+  const { input, run } = await setUp(t);
+  await assert.rejects(run(factsWith(await certificateOf(Role.WORKER))), /recorded another one/);
+  await assert.rejects(run(factsWith(certificate, '')), /restart it yourself/);
+  assert.equal(existsSync(input), false);
+});
