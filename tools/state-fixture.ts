@@ -166,6 +166,26 @@ async function restoreItself(a: StoredHost, flags = ''): Promise<void> {
   await a.until('skein node ls | grep ready');
 }
 
+/** Creates the backup target, and returns the manager to its state from before a backup. */
+async function addUnknownBackup(a: StoredHost): Promise<void> {
+  const restartAfter = async (line: string): Promise<void> => {
+    assert.equal((await a.daemon.stop()).code, 0);
+    await a.sh(line);
+    a.daemon.start();
+    await a.until('skein exec rewound -- test -e /data/row');
+  };
+  await a.sh(`
+    echo 'for this fixture only' >passphrase
+    skein backup target create vault ${HOME}/vault --passphrase-file passphrase
+    skein service create -q --name rewound --resolve-image never --stop-grace-period 1s \\
+      --mount type=volume,src=rewound,dst=/data busybox sh -c 'touch /data/row; exec sleep 9999'`);
+  await restartAfter('cp -a a/state/raft earlier-raft');
+  await a.until('skein backup create --target vault rewound');
+  await restartAfter('rm -r a/state/raft; mv earlier-raft a/state/raft');
+  await a.until('skein problems | grep unknown-backup');
+  await a.sh('skein service rm rewound');
+}
+
 /** A bridge's default address, and a port that overrides it. */
 async function addBoundNetwork(a: StoredHost): Promise<void> {
   const ports = ['0.0.0.0:18090:80', '[::]:18090:80'];
@@ -189,8 +209,6 @@ async function addSettings(a: StoredHost, undo: Undo): Promise<string> {
     openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 365 -keyout own.key -out own.pem \\
       -subj /CN=own -addext subjectAltName=DNS:own.example.com
     skein cert add own --cert own.pem --key own.key
-    echo 'for this fixture only' >passphrase
-    skein backup target create vault ${HOME}/vault --passphrase-file passphrase
     echo password | skein registry login registry.example.com -u ana --password-stdin
     echo http://127.0.0.1:9/hook | skein alert add team --url-file - --after 1s --only node-down
     skein console --print
@@ -385,6 +403,7 @@ async function writeHost(undo: Undo, entry: string): Promise<Written> {
   const a = await StoredHost.start(undo, network, 'a', { flags: ['manager'], entry });
   await restoreItself(a, '--resume-backups');
   await restoreItself(a);
+  await addUnknownBackup(a);
   await addBoundNetwork(a);
   await addReleaseThatStays(a);
   await addKeptUpgrade(a);

@@ -11,12 +11,17 @@ import { IMAGES } from '../../src/main/workloads/images/stored.ts';
 import { backupStates } from '../../src/main/workloads/volumes/backup-state.ts';
 import { removedRepositories } from '../../src/main/workloads/volumes/backups/repository-stacks.ts';
 import { backupStarts } from '../../src/main/workloads/volumes/backups/starts.ts';
+import { unknownBackups } from '../../src/main/workloads/volumes/backups/unknown.ts';
 import { anonymousRecords } from '../../src/main/workloads/volumes/node-data/kept-volumes.ts';
 import {
   bindRecords,
   serviceMountsRecords,
 } from '../../src/main/workloads/volumes/node-data/stored.ts';
-import { volumePolicies, volumeRecords } from '../../src/main/workloads/volumes/stored.ts';
+import {
+  copyHistories,
+  volumePolicies,
+  volumeRecords,
+} from '../../src/main/workloads/volumes/stored.ts';
 import { unpackArchive } from '../../src/shared/host/file-archive.ts';
 import { archivesOf } from '../../src/shared/model/data/sent-archives.ts';
 import { hasDetectedAddress } from '../../src/shared/model/networks/public-addresses.ts';
@@ -80,6 +85,8 @@ const EXPECTED = {
       .some(({ serviceId, isDetached }) => serviceId === '' && !isDetached),
   'a wait for after_restore': ({ resources }) =>
     backupStates.among(resources).some(({ hookOperationId }) => hookOperationId !== ''),
+  'a started copy': ({ resources }) => copyHistories.among(resources).length > 0,
+  'an unknown backup': ({ resources }) => unknownBackups.among(resources).length > 0,
   'a started backup': ({ resources }) => backupStarts.among(resources).length > 0,
   "a removed volume's repository": ({ resources }) =>
     removedRepositories.among(resources).length > 0,
