@@ -8,6 +8,8 @@ import {
   FAILOVER,
   MEASURE,
   planOf,
+  snapshotPlanOf,
+  snapshotTraitsOf,
   startsOnLastRelease,
   traitsOf,
 } from '../../test/chaos/real/plan.ts';
@@ -46,6 +48,28 @@ const jobs = numberOf('jobs');
 const fixed = [...(values.measure ? MEASURE : []), ...(values.failover ? FAILOVER : [])];
 const given = values.steps?.split(',') ?? (fixed.length > 0 ? fixed : undefined);
 const seeds = Array.from({ length: numberOf('seeds') }, (_, index) => numberOf('seed') + index);
+
+/** The seed's two runs, without one that `--only` leaves no step. */
+function runsOf(seed: number) {
+  const count = Math.ceil(minutes * STEPS_PER_MINUTE);
+  const chosen = [
+    { name: `seed-${seed}`, traits: traitsOf(seed), steps: planOf(seed, count) },
+    {
+      name: `seed-${seed}-snapshots`,
+      traits: snapshotTraitsOf(seed),
+      steps: snapshotPlanOf(seed, count),
+    },
+  ]
+    .map((run) => ({
+      ...run,
+      minutes,
+      steps: run.steps.filter((text) => text.startsWith(values.only)),
+    }))
+    .filter(({ steps }) => steps.length > 0);
+  if (chosen.length > 0) return chosen;
+  throw new Error(`cannot run seed-${seed}: none of its steps begins with "${values.only}"`);
+}
+
 const runs = given
   ? [
       {
@@ -54,18 +78,8 @@ const runs = given
         steps: given.filter((text) => !isTrait(text)),
       },
     ]
-  : seeds.map((seed) => ({
-      name: `seed-${seed}`,
-      minutes,
-      traits: traitsOf(seed),
-      steps: planOf(seed, Math.ceil(minutes * STEPS_PER_MINUTE)).filter((text) =>
-        text.startsWith(values.only),
-      ),
-    }));
+  : seeds.flatMap(runsOf);
 
-const empty = runs.find(({ steps }) => steps.length === 0);
-if (values.only !== '' && empty !== undefined)
-  throw new Error(`cannot run ${empty.name}: none of its steps begins with "${values.only}"`);
 const isDistant = runs.some(({ traits }) => traits.includes('distant'));
 const obstacle = whyNoRealChaos() ?? (isDistant ? whyNoLatency() : undefined);
 if (obstacle !== undefined) throw new Error(`cannot start the hosts: ${obstacle}`);

@@ -67,6 +67,7 @@ function containersOf({ annotations, mode }: ServiceSpec): number | 'global' {
 export class Cluster {
   readonly options: ClusterOptions;
   readonly hosts: readonly Host[];
+  readonly managers: readonly Host[];
   readonly seen: Observations;
   readonly clients: Clients;
   /** Whether the volume has automatic failover. */
@@ -83,6 +84,9 @@ export class Cluster {
     this.options = options;
     this.seen = noObservations(options.traits);
     this.hosts = HOST_NAMES.map((name) => new Host(name, options, options.firstBinary));
+    if (options.traits.includes('one-manager'))
+      for (const host of this.hosts.slice(1)) host.role = 'worker';
+    this.managers = this.hosts.filter(({ role }) => role === 'manager');
     for (const name of ['probe', 'web', 'vault']) mkdirSync(join(options.work, name));
     this.clients = new Clients(this.hosts, this.seen, join(options.work, 'probe/samples.sock'));
   }
@@ -100,6 +104,11 @@ export class Cluster {
     const after = (count: number): Host =>
       this.host(HOST_NAMES[(this.hosts.indexOf(host) + count) % 3]);
     return [after(1), after(2)];
+  }
+
+  /** Where the operator runs a command that is meant for `host`. */
+  managerFor(host: Host): Host {
+    return host.role === 'manager' ? host : this.host('h1');
   }
 
   uniqueName(prefix: string): string {
@@ -145,7 +154,7 @@ export class Cluster {
       }),
     );
     await Promise.all(this.others(first).map((host) => this.join(host, first)));
-    this.log('the managers have joined');
+    this.log('the nodes have joined');
     if (first.binary === this.options.binary) await this.createPools();
     const passphrase = this.write('passphrase', 'the passphrase of a test');
     await Promise.all([
@@ -173,6 +182,11 @@ export class Cluster {
       ),
     ]);
     await skein(...this.release('first'));
+    if (this.managers.length === 1) {
+      const isOnWorker = (await this.hostOf('shop_db')) !== first;
+      if (isOnWorker !== this.options.traits.includes('db-on-worker'))
+        await skein('volume', 'move', VOLUME, isOnWorker ? 'h1' : 'h2');
+    }
     await until('the tables exist', CONVERGE_MS, () =>
       this.clients.request(first, 'port', 'POST /migrate'),
     );
@@ -188,7 +202,7 @@ export class Cluster {
     const hosts = this.hosts.filter(({ name }) => hasVolumePool(this.options.traits, name));
     await Promise.all(
       hosts.map(async (host) => {
-        const { code, stderr } = await host.command(
+        const { code, stderr } = await this.managerFor(host).command(
           'node',
           'pool',
           'create',
@@ -254,13 +268,13 @@ export class Cluster {
     return `${registry.host}/db:15@${digest}`;
   }
 
-  /** Starts Skein on `host` as a new manager, and waits until it is one. */
+  /** Starts Skein on `host` as a new node, and waits until it is ready. */
   async join(host: Host, manager: Host): Promise<void> {
     const token = await until('a manager has the join token', CONVERGE_MS, async () => {
       const { clusters } = await manager.ask(({ control }, options) =>
         control.ListClusters({}, options),
       );
-      return clusters[0]?.rootCa.joinTokens.manager;
+      return clusters[0]?.rootCa.joinTokens[host.role];
     });
     host.flags = [`--join-addr=${manager.address}:2377`, `--join-token=${token}`];
     host.skein.start();
@@ -273,7 +287,9 @@ export class Cluster {
 
   /** The node of `host`, according to `manager`. */
   async node(host: Host, manager: Host): Promise<Node | undefined> {
-    const { nodes } = await manager.ask(({ control }, options) => control.ListNodes({}, options));
+    const { nodes } = await this.managerFor(manager).ask(({ control }, options) =>
+      control.ListNodes({}, options),
+    );
     return nodes.find(({ description }) => description?.hostname === host.name);
   }
 
@@ -328,7 +344,7 @@ export class Cluster {
   leader(): Promise<Host> {
     return until('a manager leads', CONVERGE_MS, () =>
       Promise.any(
-        this.hosts.map(async (host) => {
+        this.managers.map(async (host) => {
           const { leader, raftId } = await this.raftStatus(host);
           assert.equal(leader, raftId);
           return host;
@@ -342,6 +358,7 @@ export class Cluster {
     await until(`${host.name} follows a leader`, CONVERGE_MS, async () => {
       await sleep(200);
       if ((await this.raftStatus(host)).leader === 0n) return false;
+      if (this.managers.length === 1) return true;
       const others = await responses(this.others(host).map((other) => this.raftStatus(other)));
       const own = await this.raftStatus(host);
       return others.some(
@@ -382,17 +399,18 @@ export class Cluster {
   problemLists(): Promise<ProblemList[]> {
     const atMs = Date.now();
     return responses(
-      this.hosts.map(async (host) => {
+      this.managers.map(async (host) => {
         const { problems } = await host.ask((client, options) =>
           client.problems.ListProblems({}, options),
         );
         const list = {
           atMs,
           host: host.name,
-          problems: problems.map(({ code, name, reason, lastSeen }) => ({
+          problems: problems.map(({ code, name, reason, command, lastSeen }) => ({
             code,
             name,
             reason,
+            command,
             isPast: lastSeen !== undefined,
           })),
         };

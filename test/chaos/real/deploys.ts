@@ -24,8 +24,8 @@ async function newestRelease(manager: Host): Promise<Release> {
 }
 
 /** @param restores 0 for a deploy */
-export async function assertRecorded({ hosts }: Cluster, restores: number): Promise<void> {
-  for (const manager of hosts)
+export async function assertRecorded({ managers }: Cluster, restores: number): Promise<void> {
+  for (const manager of managers)
     assert.partialDeepStrictEqual(await newestRelease(manager), {
       outcome: 'succeeded',
       current: true,

@@ -5,22 +5,29 @@ import { until } from '../../support/until.ts';
 import { failOver } from './failovers.ts';
 import { Host } from './lab/host.ts';
 import { shell } from './lab/shell.ts';
-import type { Operation, Scene } from './step.ts';
+import type { Operation, Scene, StepRun } from './step.ts';
 
 const WAIT_MS = 120_000;
 /** Longer than a rebooted node waits before it starts tasks by itself. */
 const OBSERVE_MS = 20_000;
 
+/** Copies both disks into `directory`, as they are at one instant. */
+export async function copyDisks(step: StepRun, host: Host, directory: string): Promise<void> {
+  const frozen = step.disturb([host], { failsChecks: true, breaksDisk: true, isPlanned: true });
+  const copyOf = (disk: string): string =>
+    `cp --sparse=always '${host.directory}/${disk}.ext4' '${directory}/'`;
+  await host.stallDisk(async () => {
+    await shell(copyOf('docker'));
+    await host.shell(`trap 'fsfreeze --unfreeze /var/lib/skein' EXIT
+      fsfreeze --freeze /var/lib/skein; ${copyOf('skein')}`);
+  });
+  frozen.endMs = Date.now();
+}
+
 /** Returns a host that is off, and has the disks as a provider's snapshot would have them. */
 async function snapshot({ step, cluster, host }: Scene): Promise<Host> {
   const copy = new Host('h9', cluster.options, host.binary);
-  const frozen = step.disturb([host], { failsChecks: true, breaksDisk: true, isPlanned: true });
-  const copyOf = (disk: string): string =>
-    `cp --sparse=always '${host.directory}/${disk}.ext4' '${copy.directory}/'`;
-  await host.stallDisk(() => shell(copyOf('docker')));
-  await host.shell(`trap 'fsfreeze --unfreeze /var/lib/skein' EXIT
-    fsfreeze --freeze /var/lib/skein; ${copyOf('skein')}`);
-  frozen.endMs = Date.now();
+  await copyDisks(step, host, copy.directory);
   return copy;
 }
 

@@ -19,6 +19,7 @@ export type Fault = Effect & {
   /** How often it is chosen, relative to the default of 1. */
   readonly weight?: number;
   readonly isInstant?: boolean;
+  readonly needsThreeManagers?: boolean;
   /** Causes the fault, and ends it. */
   readonly run: (scene: Scene) => Promise<unknown>;
 };
@@ -174,6 +175,7 @@ export const FAULTS = {
     run: (scene) => drop(outbound(scene), scene.lasts),
   },
   'split-others': {
+    needsThreeManagers: true,
     hits: 'others',
     keeps: PATHS,
     weight: 2,

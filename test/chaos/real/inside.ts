@@ -40,11 +40,11 @@ async function runSteps(): Promise<boolean> {
   await remaining(async () => {
     const lists = await cluster.problemLists();
     seen.finalLists.splice(0, Infinity, ...lists);
-    return lists.length < cluster.hosts.length
+    return lists.length < cluster.managers.length
       ? ['no list']
       : unresolved(lists, seen.reportedCodes);
   }, RESOLVE_MS);
-  assert.equal(seen.finalLists.length, cluster.hosts.length, 'every manager lists its problems');
+  assert.equal(seen.finalLists.length, cluster.managers.length, 'every manager lists its problems');
   for (const check of cluster.lastChecks) await check();
   return true;
 }

@@ -19,6 +19,9 @@ export const VOLUME = 'shop_pgdata';
 export const POOL_PATH = '/var/lib/docker/skein-pool';
 export const PASSWORD = 'the password of a test';
 
+/** The problems about a copy or a backup that the cluster has no record of. */
+export const UNKNOWN_DATA: readonly string[] = ['unknown-copy', 'unknown-backup'];
+
 export const REQUEST_TIMEOUT_MS = 5000;
 
 export const FAILOVER_AFTER_MS = 30_000;
@@ -86,6 +89,8 @@ export type Disturbance = Effect & {
   /** When a fault ended. Its effects may last longer. */
   endMs?: number;
   readonly hosts: readonly string[];
+  /** Nothing can replace a task or send an alert while that host is away. */
+  readonly hitsOnlyManager?: boolean;
 };
 
 /** The hosts on which Docker ran a service's containers during a step. */
@@ -133,9 +138,19 @@ export type ProblemList = {
     readonly code: string;
     readonly name: string;
     readonly reason: string;
+    readonly command?: string;
     /** Its latest evidence is in the past. */
     readonly isPast?: boolean;
   }[];
+};
+
+/** Where the orders were after hosts had returned to their snapshots. */
+export type Rewind = {
+  readonly atMs: number;
+  /** What the standby or a backup had before the hosts booted. */
+  readonly held: readonly string[];
+  /** What the database, or data that a problem names, had after further copies and backups. */
+  readonly kept: readonly string[];
 };
 
 export type AlertMessage = JsonMessage & { readonly atMs: number };
@@ -157,8 +172,12 @@ export type Observations = {
   readonly acceptQueues: AcceptQueue[];
   readonly orders: Order[];
   readonly audits: Audit[];
-  /** The periods whose writes a failover or restore has said that it discards. */
-  readonly statedLosses: (Span & { readonly isAutomatic?: boolean })[];
+  /** The periods whose writes a failover or restore has said that it discards, or that the database's snapshot lacks. */
+  readonly statedLosses: (Span & {
+    readonly isAutomatic?: boolean;
+    readonly isSnapshot?: boolean;
+  })[];
+  readonly rewinds: Rewind[];
   /** The tasks that Skein has stopped as unhealthy, by ID. */
   readonly unhealthyTasks: Record<
     string,
@@ -196,6 +215,7 @@ export const noObservations = (traits: readonly Trait[] = []): Observations => (
   orders: [],
   audits: [],
   statedLosses: [],
+  rewinds: [],
   unhealthyTasks: {},
   breakages: [],
   leaks: [],

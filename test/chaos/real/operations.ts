@@ -1,5 +1,5 @@
 /**
- * The operations. To add one, add an entry to `OPERATIONS`. Each starts from three active managers and
+ * The operations. To add one, add an entry to `OPERATIONS`. Each starts from three active nodes and
  * returns to them, so any step can be left out of a list.
  */
 import assert from 'node:assert/strict';
@@ -21,6 +21,7 @@ import { POOL_PATH, VOLUME } from './observations.ts';
 import { RETURN_OLD_SERVER } from './old-server.ts';
 import { DEPLOY_FILES } from './sent-files.ts';
 import { SCALE_SHARED } from './shared-volume.ts';
+import { SNAPSHOTS } from './snapshots.ts';
 import type { Operation, Scene } from './step.ts';
 import { TRAFFIC_OPERATIONS } from './traffic.ts';
 
@@ -189,7 +190,7 @@ export const OPERATIONS = {
         await step.command(host, 'config', 'create', name, cluster.write(name, content));
         step.afterwards(() =>
           step.expect(`every manager has ${name}`, async () => {
-            for (const manager of cluster.hosts) {
+            for (const manager of cluster.managers) {
               const { configs } = await manager.ask(({ control }, options) =>
                 control.ListConfigs({ filters: { names: [name] } }, options),
               );
@@ -247,6 +248,7 @@ export const OPERATIONS = {
     prepares: true,
   },
   failover: {
+    needsThreeManagers: true,
     changes: ['database', 'nodes'],
     faults: ['kill-skein', 'kill-docker'],
     leaves: ['move-failed'],
@@ -329,6 +331,7 @@ export const OPERATIONS = {
     prepares: true,
   },
   demote: {
+    needsThreeManagers: true,
     changes: ['nodes', 'configs'],
     async run({ step, cluster, host, peer }) {
       await step.insist(peer, ['node', 'demote', host.name]);
@@ -341,6 +344,7 @@ export const OPERATIONS = {
     },
   },
   'replace-node': {
+    needsThreeManagers: true,
     changes: ['nodes', 'database', 'configs'],
     faults: ['kill-skein', 'kill-docker', 'isolate', 'split-others', 'drop-udp', 'slow-link'],
     leaves: ['move-failed'],
@@ -409,6 +413,7 @@ export const OPERATIONS = {
   ...HAZARDS,
   ...FIREWALL_OPERATIONS,
   ...DISK_COPIES,
+  ...SNAPSHOTS,
   ...TRAFFIC_OPERATIONS,
   ...APP_DEPLOYS,
   ...APP_RESTORES,

@@ -10,11 +10,14 @@ import {
   planOf,
   randomStepsOf,
   SHORT_SEED,
+  snapshotPlanOf,
+  snapshotTraitsOf,
   startsOnLastRelease,
   traitsOf,
 } from './plan.ts';
 
 const plans = Array.from({ length: 100 }, (_, seed) => planOf(seed, 18));
+const secondPlans = plans.map((_, seed) => snapshotPlanOf(seed, 18));
 
 test('a seed always gives the same steps, and a longer run only adds steps', () => {
   for (const [seed, plan] of plans.entries()) assert.deepEqual(planOf(seed, 20).slice(0, 18), plan);
@@ -22,7 +25,7 @@ test('a seed always gives the same steps, and a longer run only adds steps', () 
 });
 
 test('the seeds and the measurement use every operation and fault', () => {
-  const parts = [...plans.flat(), ...MEASURE, ...FAILOVER].flatMap((text) =>
+  const parts = [...plans.flat(), ...secondPlans.flat(), ...MEASURE, ...FAILOVER].flatMap((text) =>
     parseStep(text).text.split('+'),
   );
   assert.deepEqual(
@@ -32,7 +35,7 @@ test('the seeds and the measurement use every operation and fault', () => {
 });
 
 test('operations run together only if they change different things, and only with faults that they allow', () => {
-  for (const { text, operations, fault } of plans.flat().map(parseStep)) {
+  for (const { text, operations, fault } of [...plans, ...secondPlans].flat().map(parseStep)) {
     const changes = operations.flatMap(({ operation }) => operation.changes);
     assert.equal(new Set(changes).size, changes.length, text);
     for (const { operation } of operations) {
@@ -116,6 +119,29 @@ test('the three seeds from a multiple of six are distant, and have the late addr
     );
 });
 
+test('any five consecutive seeds have each set of snapshots, both clusters and both decisions', () => {
+  const runs = secondPlans.map((plan, seed) =>
+    [...snapshotTraitsOf(seed), ...plan.filter((text) => text.startsWith('snapshot-'))].join(' '),
+  );
+  const choices = [
+    /^one-manager snapshot-[\w-]+@leader$/m,
+    /^one-manager db-on-worker snapshot-[\w-]+@leader$/m,
+    /@standby$/m,
+    /@(db\.standby|standby\.db)$/m,
+    /@h\d\.h\d\.h\d$/m,
+    /^snapshot-/m,
+    /take-\w+@(leader|h\d)/,
+    /carry-on@(leader|h\d)/,
+  ];
+  for (let first = 0; first + 5 <= runs.length; first += 1)
+    for (const choice of choices) assert.match(runs.slice(first, first + 5).join('\n'), choice);
+});
+
+test('a cluster with one manager gets no step that needs three', () => {
+  const steps = secondPlans.filter((_, seed) => snapshotTraitsOf(seed).includes('one-manager'));
+  assert.doesNotMatch(String(steps), /demote|replace-node|failover|split-others|upgrade/);
+});
+
 test('an upgrade is always the first step', () => {
   assert.ok(plans.some(startsOnLastRelease));
   assert.ok(!plans.some((plan) => startsOnLastRelease(plan.slice(1))));
@@ -134,6 +160,8 @@ test('a step is read from its text', () => {
     '',
     'deploy',
     'deploy@h4',
+    'deploy@h1.h2',
+    'snapshot-carry-on@h1.',
     'flood@h1',
     'isolate@h1:x',
     'isolate@h1+isolate@h2',

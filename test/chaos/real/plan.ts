@@ -11,6 +11,7 @@ import { DISK_FAILOVERS, FAILOVERS } from './failovers.ts';
 import { type Fault, FAULTS } from './faults.ts';
 import { HOST_NAMES } from './observations.ts';
 import { OPERATIONS } from './operations.ts';
+import { SNAPSHOTS } from './snapshots.ts';
 import type { Operation } from './step.ts';
 import type { Trait } from './traits.ts';
 
@@ -65,8 +66,11 @@ export function parseStep(text: string): Step {
   let step: Step = { text, operations: [], fault: undefined };
   for (const part of text.split('+')) {
     const [, name = '', target = '', delay = 0, lasts = 0] =
-      /^([\w-]+)@(\w+)(?::(\d+)(?::(\d+))?)?$/.exec(part) ?? [];
-    if (!TARGETS.includes(target))
+      /^([\w-]+)@([\w.]+)(?::(\d+)(?::(\d+))?)?$/.exec(part) ?? [];
+    const isValid = Object.hasOwn(SNAPSHOTS, name)
+      ? target.split('.').every((each) => each === 'standby' || TARGETS.includes(each))
+      : TARGETS.includes(target);
+    if (!isValid)
       throw invalid(
         `expected NAME@HOST[:DELAY[:SECONDS]], where HOST is one of ${TARGETS.join(', ')}`,
       );
@@ -232,4 +236,42 @@ export function planOf(seed: number, count: number): string[] {
       : `fail-disk@${dice.pick(TARGETS)}:0:25`;
   const later = steps.flatMap((text, index) => (index % 6 === 5 ? [text, pickForced()] : [text]));
   return [...upgrade, ...opening, ...later].slice(0, count);
+}
+
+/** Of a seed's second run. The first two of five seeds need one manager, and the others have either cluster. */
+export function snapshotTraitsOf(seed: number): Trait[] {
+  const onManager: Trait[] = ['one-manager'];
+  const onWorker: Trait[] = ['one-manager', 'db-on-worker'];
+  const either = inTurn(seed + Math.floor(seed / 10), [
+    [],
+    inTurn(Math.floor(seed / 20), [onWorker, onManager]),
+  ]);
+  return inTurn(seed, [onManager, onWorker, either, either, either]);
+}
+
+function fitsOneManager(text: string): boolean {
+  const step = parseStep(text);
+  return [step.fault?.fault, ...step.operations.map(({ operation }) => operation)].every(
+    (part) => part?.needsThreeManagers !== true,
+  );
+}
+
+/** The steps of a seed's second run: a crash during a backup, which must not look like a snapshot, then snapshots, then random steps. */
+export function snapshotPlanOf(seed: number, count: number): string[] {
+  const dice = new Dice(seed + 2e9);
+  const inAnyOrder = (hosts: readonly string[]): string =>
+    hosts
+      .map((host) => ({ host, rank: dice.between(0, 1e6) }))
+      .toSorted((a, b) => a.rank - b.rank)
+      .map(({ host }) => host)
+      .join('.');
+  const hosts = inTurn(seed, [['leader'], ['leader'], ['standby'], ['db', 'standby'], HOST_NAMES]);
+  const choice = inTurn(seed, ['take-copy', 'carry-on', 'take-backup', 'carry-on']);
+  const [victim, delay] = [dice.pick(['leader', 'db']), dice.between(1, 4)];
+  const crash = dice.pick([`kill-skein@${victim}:${delay}`, `power-cut@${victim}:${delay}:8`]);
+  const hasOneManager = snapshotTraitsOf(seed).includes('one-manager');
+  const later = randomStepsOf(seed + 2e9, count).filter(
+    (text) => !startsOnLastRelease([text]) && (!hasOneManager || fitsOneManager(text)),
+  );
+  return [`backup@follower+${crash}`, `snapshot-${choice}@${inAnyOrder(hosts)}`, ...later];
 }

@@ -1,4 +1,5 @@
 /** Runs one step: its operations and its fault together, then the wait for convergence and the checks of the results. */
+import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { millisOf } from '../../../src/shared/model/time.ts';
 import { failedOverText } from '../../../src/shared/model/data/volume-failover.ts';
@@ -29,6 +30,8 @@ export type Scene = {
   readonly host: Host;
   /** Another host. */
   readonly peer: Host;
+  /** All hosts that the step names for the operation, beginning with `host`. */
+  readonly hosts: readonly Host[];
 };
 
 export type Operation = {
@@ -43,6 +46,7 @@ export type Operation = {
   readonly alerts?: readonly string[];
   /** The fault's delay begins when the operation calls `beginFault`, instead of at its start. */
   readonly prepares?: boolean;
+  readonly needsThreeManagers?: boolean;
   readonly run: (scene: Scene) => Promise<unknown>;
 };
 
@@ -66,6 +70,7 @@ type Action = () => Promise<unknown>;
 type Before = {
   readonly leader: Host;
   readonly database: Host;
+  readonly standby: Host | undefined;
   readonly release: string;
   readonly containers: readonly Container[];
 };
@@ -103,9 +108,14 @@ export class StepRun {
 
   /** Resolves with false if the cluster has not converged, so that no further step makes sense. */
   static async run(cluster: Cluster, step: Step): Promise<boolean> {
+    const needsStandby = step.operations.some(({ target }) => target.includes('standby'));
+    if (needsStandby) await cluster.awaitStandbyCopy();
     const before = await until('the state before the step can be read', RETRY_MS, async () => ({
       leader: await cluster.leader(),
       database: await cluster.hostOf('shop_db'),
+      standby: needsStandby
+        ? cluster.host((await cluster.volume()).standbys[0]?.place?.hostname)
+        : undefined,
       release: (
         await cluster.clients.request<{ release: string }>(cluster.host('h1'), 'port', 'GET /')
       ).release,
@@ -141,10 +151,12 @@ export class StepRun {
   }
 
   disturb(hosts: readonly Host[], effect: Effect): Disturbance {
+    const { managers } = this.#cluster;
     const disturbance = {
       ...effect,
       startMs: Date.now(),
       hosts: hosts.map(({ name }) => name),
+      hitsOnlyManager: managers.length === 1 && managers.every((each) => hosts.includes(each)),
     };
     this.#disturbances.push(disturbance);
     return disturbance;
@@ -164,23 +176,25 @@ export class StepRun {
     cluster.log('the fault has ended');
     const endMs = Date.now();
     disturbance.endMs = endMs;
-    if (!fault.isSilent || this.changes.includes('nodes')) return;
+    const managers = hit.filter(({ role }) => role === 'manager');
+    if (!fault.isSilent || this.changes.includes('nodes') || managers.length === 0) return;
     await this.expect('the managers return', async () => {
       await until('they respond', RETRY_MS, async () => {
         await sleep(200);
-        return Promise.all(hit.map((each) => cluster.raftStatus(each)));
+        return Promise.all(managers.map((each) => cluster.raftStatus(each)));
       });
       const respondMs = Date.now() - endMs;
-      await Promise.all(hit.map((each) => cluster.follows(each)));
+      await Promise.all(managers.map((each) => cluster.follows(each)));
       this.#rejoin = { respondMs, followMs: Date.now() - endMs };
     });
   }
 
   /** Runs a command, whatever its exit code. */
   async attempt(host: Host, args: readonly string[]): Promise<Finished> {
-    const line = `${host.name}: skein ${args.join(' ')}`;
+    const manager = this.#cluster.managerFor(host);
+    const line = `${manager.name}: skein ${args.join(' ')}`;
     this.#cluster.log(line);
-    const result = await host.command(...args);
+    const result = await manager.command(...args);
     this.#cluster.log(
       `${line}: exit code ${result.code}\n${result.stdout}${result.stderr}`
         .trim()
@@ -222,7 +236,8 @@ export class StepRun {
       fault !== undefined &&
       LEADER_LOSSES.has(fault.fault) &&
       this.#hostOf(fault.target) === leader;
-    const mustSurvive = losesLeader && host !== leader && !this.changes.includes('nodes');
+    const mustSurvive =
+      losesLeader && this.#cluster.managerFor(host) !== leader && !this.changes.includes('nodes');
     const isExcused = excused.includes(result.code) && fault?.fault.isInstant !== true;
     if (mustSurvive && result.code !== 0 && !isExcused) {
       throw new Error(
@@ -312,9 +327,10 @@ export class StepRun {
   }
 
   #hostOf(target: string): Host {
-    const { leader, database } = this.before;
-    const roles: Record<string, Host> = {
+    const { leader, database, standby } = this.before;
+    const roles: Record<string, Host | undefined> = {
       leader,
+      standby,
       db: database,
       follower: this.#cluster.others(leader)[0],
     };
@@ -335,9 +351,10 @@ export class StepRun {
     const cluster = this.#cluster;
     await Promise.all(
       this.#step.operations.map(({ operation, target }) => {
-        const host = this.#hostOf(target);
+        const hosts = [...new Set(target.split('.').map((each) => this.#hostOf(each)))];
+        const [host = assert.fail('no host')] = hosts;
         return this.expect('the operation succeeds', () =>
-          operation.run({ step: this, cluster, host, peer: cluster.others(host)[0] }),
+          operation.run({ step: this, cluster, host, hosts, peer: cluster.others(host)[0] }),
         );
       }),
     );

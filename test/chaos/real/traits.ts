@@ -9,6 +9,8 @@ export const TRAITS = [
   'pooled',
   'registry',
   'distant',
+  'one-manager',
+  'db-on-worker',
   ...VOLUME_POOLS,
 ] as const;
 export type Trait = (typeof TRAITS)[number];

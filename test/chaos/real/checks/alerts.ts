@@ -10,7 +10,7 @@ import {
   type StepRecord,
   type Violation,
 } from '../observations.ts';
-import { outagesOf, samplesOf } from './outages.ts';
+import { outagesOf, rebootsAllManagers, samplesOf } from './outages.ts';
 import { LOSS, NO_CAUSE } from './status.ts';
 
 const VISITOR_PATHS: readonly Path[] = ['port', 'route', 'order'];
@@ -59,10 +59,7 @@ function* silentOutages({ samples, steps, alerts }: Observations): Generator<Vio
       .flatMap(({ disturbances }) => disturbances)
       .some(
         (each) =>
-          each.reboots &&
-          each.hosts.length === 3 &&
-          each.startMs <= dueMs &&
-          (each.endMs ?? Infinity) >= startMs,
+          rebootsAllManagers(each) && each.startMs <= dueMs && (each.endMs ?? Infinity) >= startMs,
       );
     const times = alerts
       .map(({ atMs }) => atMs)

@@ -5,20 +5,23 @@ import {
   LEASE_LEFT_MS,
   type Observations,
   type Order,
+  type Span,
   type Violation,
 } from '../observations.ts';
 
+const mayBeLost = (order: Order, atMs: number, losses: readonly Span[]): boolean =>
+  losses.some(
+    ({ startMs, endMs }) => order.endMs >= startMs && order.startMs <= endMs && atMs >= startMs,
+  );
+
 /** Every acknowledged order is stored once, unless its loss was stated, and the balances add up. */
 export function* checkData({ orders, audits, statedLosses }: Observations): Generator<Violation> {
-  const mayBeLost = (order: Order, atMs: number): boolean =>
-    statedLosses.some(
-      ({ startMs, endMs }) => order.endMs >= startMs && order.startMs <= endMs && atMs >= startMs,
-    );
   const unreported = new Set(orders);
   for (const { atMs, items, accounts, sum } of audits) {
     const stored = new Set(items);
     const lost = [...unreported].filter(
-      (order) => order.endMs < atMs && !stored.has(order.item) && !mayBeLost(order, atMs),
+      (order) =>
+        order.endMs < atMs && !stored.has(order.item) && !mayBeLost(order, atMs, statedLosses),
     );
     for (const order of lost) unreported.delete(order);
     const [first] = lost;
@@ -31,6 +34,25 @@ export function* checkData({ orders, audits, statedLosses }: Observations): Gene
       yield { atMs, text: `${items.length - stored.size} orders are stored twice` };
     if (accounts !== ACCOUNTS || sum !== 0)
       yield { atMs, text: `${accounts} accounts add up to ${sum}, instead of ${ACCOUNTS} to 0` };
+  }
+}
+
+/** A snapshot excuses no loss of an order that the standby or a backup still had. Only a command that has ended by then does. */
+export function* checkRewinds({
+  rewinds,
+  orders,
+  statedLosses,
+}: Observations): Generator<Violation> {
+  for (const { atMs, held, kept } of rewinds) {
+    const gone = new Set(held).difference(new Set(kept));
+    const stated = statedLosses.filter(({ isSnapshot, endMs }) => !isSnapshot && endMs <= atMs);
+    const lost = orders.filter((order) => gone.has(order.item) && !mayBeLost(order, atMs, stated));
+    const [first] = lost;
+    if (first)
+      yield {
+        atMs,
+        text: `${lost.length} acknowledged orders that the standby or a backup had are neither in the database nor in data that a problem names, first ${first.item} of ${clockTime(first.endMs)}`,
+      };
   }
 }
 

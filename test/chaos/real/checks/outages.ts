@@ -42,6 +42,9 @@ export type Outage = Span & {
 export const samplesOf = (step: StepRecord, samples: readonly Sample[]): Sample[] =>
   samples.filter(({ startMs }) => startMs >= step.startMs && startMs < step.endMs);
 
+export const rebootsAllManagers = ({ reboots, hosts, hitsOnlyManager }: Disturbance): boolean =>
+  reboots === true && (hosts.length === 3 || hitsOnlyManager === true);
+
 export function outagesOf(samples: readonly Sample[]): Outage[] {
   const outages: Outage[] = [];
   for (const last of samples
@@ -93,8 +96,9 @@ export function goalOf(step: StepRecord, sample: Sample): number | undefined {
   const hit = new Set(active.flatMap(({ hosts }) => hosts));
   const isHit = (host: string): boolean => hit.has(host);
   const areSilent = active.every(({ isSilent }) => isSilent);
+  const hasLeader = hit.size === 1 && !active.some(({ hitsOnlyManager }) => hitsOnlyManager);
   const replacement =
-    areSilent && hit.size === 1 && !changes.includes('nodes') ? REPLACEMENT_GOAL : undefined;
+    areSilent && hasLeader && !changes.includes('nodes') ? REPLACEMENT_GOAL : undefined;
   if (path === 'outbound') return GOALS[path];
   if (path === 'single') {
     if (changes.includes('single')) return REPLACEMENT_GOAL;

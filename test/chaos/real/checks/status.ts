@@ -6,6 +6,7 @@ import {
   type Observations,
   type ProblemList,
   type StepRecord,
+  UNKNOWN_DATA,
   type Violation,
 } from '../observations.ts';
 import { recoveryMsOf } from '../traits.ts';
@@ -15,6 +16,7 @@ import {
   goalOf,
   type Outage,
   outagesOf,
+  rebootsAllManagers,
   samplesOf,
 } from './outages.ts';
 
@@ -23,7 +25,7 @@ const UNALERTED_MS = 30_000;
 
 /** These problems do not explain why requests fail. */
 export const NO_CAUSE =
-  /^(backup-|copy-|image-copies|alert-failing|rolled-back|move-failed|failed-over|standby-unusable|failover-unready)/;
+  /^(backup-|copy-|image-copies|alert-failing|rolled-back|move-failed|failed-over|standby-unusable|failover-unready|unknown-copy|unknown-backup)/;
 
 /** Writes were discarded or set aside. */
 export const LOSS = /^(failed-over|data-lost|data-left-behind)$/;
@@ -60,9 +62,7 @@ function* unexplained(
     const listed = listsIn(problemLists, outage.startMs, first.atMs + UNEXPLAINED_MS / 2).flatMap(
       ({ problems }) => problems,
     );
-    const wereAllOff = step.disturbances.some(
-      ({ hosts, reboots }) => reboots && hosts.length === 3,
-    );
+    const wereAllOff = step.disturbances.some(rebootsAllManagers);
     if (!wereAllOff && listed.every(({ code }) => NO_CAUSE.test(code)))
       yield {
         atMs: dueMs,
@@ -144,7 +144,21 @@ export const stillTrue = (lists: readonly ProblemList[], reportedCodes: readonly
     reportedCodes,
   );
 
+/** Only a snapshot can make the cluster forget a copy or a backup. No crash or election may look like one. */
+function* falseUnknowns({ steps, problemLists }: Observations): Generator<Violation> {
+  const firstMs = steps.find(({ text }) => text.startsWith('snapshot-'))?.startMs ?? Infinity;
+  const reported = new Set<string>();
+  for (const { atMs, problems } of listsIn(problemLists, 0, firstMs)) {
+    for (const { code, name, reason } of problems) {
+      if (!UNKNOWN_DATA.includes(code) || reported.has(code)) continue;
+      reported.add(code);
+      yield { atMs, text: `${code} of ${name} is listed without a snapshot: ${reason}` };
+    }
+  }
+}
+
 export function* checkStatus(seen: Observations): Generator<Violation> {
+  yield* falseUnknowns(seen);
   for (const step of seen.steps)
     for (const check of [unexplained, falseCrashes, unalerted]) yield* check(step, seen);
   for (const problem of unresolved(seen.finalLists, seen.reportedCodes))

@@ -60,6 +60,29 @@ const list = (at: number, code?: string, name = 'h1'): ProblemList => ({
   problems: code === undefined ? [] : [{ code, name, reason: '' }],
 });
 
+const rewind = (...kept: string[]) => [
+  { atMs: 90_000, held: ['old', 'copied', 'unacknowledged'], kept },
+];
+
+test('an order that a standby or backup had after a snapshot may be gone only if a command said so', () => {
+  const orders = [order('old', 1), order('copied', 20), order('uncopied', 25)];
+  const snapshot = { ...span(10, 30), isSnapshot: true };
+  const gone = /\[snapshots] 1 acknowledged orders .* first copied/;
+  passes({ orders, rewinds: rewind('old', 'copied'), statedLosses: [snapshot] });
+  passes({ orders, rewinds: rewind('old'), statedLosses: [span(10, 30)] });
+  for (const loss of [snapshot, span(22, 30), span(10, 95)])
+    fails({ orders, rewinds: rewind('old'), statedLosses: [loss] }, gone);
+});
+
+test('an unknown copy or backup may be listed only after a snapshot', () => {
+  const steps = [{ ...step('power-cut', 'h1'), text: 'snapshot-carry-on@h1', ...span(50, 200) }];
+  for (const code of ['unknown-copy', 'unknown-backup']) {
+    passes({ steps, problemLists: [list(60, code)] });
+    fails({ steps, problemLists: [list(40, code)] }, /listed without a snapshot/);
+    fails({ problemLists: [list(60, code)] }, /listed without a snapshot/);
+  }
+});
+
 test('an acknowledged order may be missing only if its loss was stated', () => {
   const orders = [
     order('before', 1),

@@ -9,7 +9,7 @@ import {
   type Violation,
 } from '../observations.ts';
 import { checkAlerts } from './alerts.ts';
-import { checkData, checkFailovers, checkOneWriter } from './data.ts';
+import { checkData, checkFailovers, checkOneWriter, checkRewinds } from './data.ts';
 import { checkOutages, judgedSamples, outagesOf } from './outages.ts';
 import { checkPools } from './pools.ts';
 import { checkStatus } from './status.ts';
@@ -23,6 +23,7 @@ const failed = (findings: readonly Finding[]): Violation[] =>
 
 const CHECKS: Readonly<Record<string, (seen: Observations) => Iterable<Violation>>> = {
   data: checkData,
+  snapshots: checkRewinds,
   bytes: ({ corruptions }) => corruptions,
   'one writer': checkOneWriter,
   failover: checkFailovers,

@@ -90,6 +90,7 @@ export class Host {
   /** The single file and the extra flags for the next start of Skein. */
   binary: string;
   flags: readonly string[] = [];
+  role: 'manager' | 'worker' = 'manager';
   hasPool = false;
   /** Whether Skein starts as on a server with `advertise_addr` in its cluster file. */
   isAddressGiven = false;
@@ -122,7 +123,7 @@ export class Host {
         ...this.memory.skeinPrefix,
         ...SKEIN_FIRST,
         this.binary,
-        'manager',
+        this.role,
         '--state-dir=/var/lib/skein/state',
         '--executor=docker',
         `--listen-control-api=${this.directory}/skein.sock`,
@@ -136,6 +137,11 @@ export class Host {
 
   get isOn(): boolean {
     return this.#initPid !== undefined;
+  }
+
+  /** Where this process sees the host's files. */
+  get root(): string {
+    return `/proc/${this.#initPid ?? assert.fail(`${this.name} is off`)}/root`;
   }
 
   #inside(...command: readonly string[]): string[] | undefined {
@@ -282,7 +288,7 @@ export class Host {
 
   /** Docker's disk returns I/O errors until the next boot. */
   failDisk(): void {
-    shutDown(`/proc/${this.#initPid ?? assert.fail(`${this.name} is off`)}/root/var/lib/docker`);
+    shutDown(`${this.root}/var/lib/docker`);
   }
 
   /** Applies `tc qdisc ACTION` to both directions of the host's cable. */
