@@ -191,9 +191,20 @@ export class Cluster {
       this.clients.request(first, 'port', 'POST /migrate'),
     );
     // The stand-in for the Postgres image does not sync a new database.
-    await (await this.hostOf('shop_db')).shell('sync -f /var/lib/docker');
+    const database = await this.hostOf('shop_db');
+    await database.shell('sync -f /var/lib/docker');
+    const { traits } = this.options;
+    const notStandby = traits.includes('standby-on-manager')
+      ? this.others(first).find((host) => host !== database)
+      : first;
+    const paused = traits.includes('db-on-worker') ? notStandby?.name : undefined;
+    if (paused) await skein('node', 'update', '--availability=pause', paused);
     // Not earlier, because a failover to a copy without the tables would end the run.
     await skein('volume', 'update', '--copies=1', `--copy-every=${COPY_EVERY_MS / 1000}s`, VOLUME);
+    if (paused) {
+      await this.awaitStandbyCopy();
+      await skein('node', 'update', '--availability=active', paused);
+    }
     this.clients.start(await skein('cert', 'root'), this.options.periodMs, this.options.name);
   }
 

@@ -125,7 +125,7 @@ test('any five consecutive seeds have each set of snapshots, both clusters and b
   );
   const choices = [
     /^one-manager snapshot-[\w-]+@leader$/m,
-    /^one-manager db-on-worker snapshot-[\w-]+@leader$/m,
+    /^one-manager db-on-worker .*@leader$/m,
     /@standby$/m,
     /@(db\.standby|standby\.db)$/m,
     /@h\d\.h\d\.h\d$/m,

@@ -246,7 +246,8 @@ export function snapshotTraitsOf(seed: number): Trait[] {
     [],
     inTurn(Math.floor(seed / 20), [onWorker, onManager]),
   ]);
-  return inTurn(seed, [onManager, onWorker, either, either, either]);
+  const standby = inTurn<Trait[]>(Math.floor(seed / 5), [[], [], ['standby-on-manager']]);
+  return inTurn(seed, [onManager, [...onWorker, ...standby], either, either, either]);
 }
 
 function fitsOneManager(text: string): boolean {

@@ -190,7 +190,8 @@ async function outlast(scene: Scene): Promise<void> {
   await Promise.all([
     awaitNextCopy(scene).then(() => awaitNextCopy(scene)),
     (async () => {
-      const first = await backUp(scene);
+      // Workers serve before they have reconnected to their manager, which a backup needs.
+      const first = await eventually('a backup succeeds', () => backUp(scene));
       await backUp(scene);
       await eventually(`backup ${first} has expired`, async () =>
         (await backupsOf(scene.cluster)).every(({ id }) => id !== first),

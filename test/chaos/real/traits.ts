@@ -11,6 +11,7 @@ export const TRAITS = [
   'distant',
   'one-manager',
   'db-on-worker',
+  'standby-on-manager',
   ...VOLUME_POOLS,
 ] as const;
 export type Trait = (typeof TRAITS)[number];
