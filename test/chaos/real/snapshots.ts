@@ -49,6 +49,8 @@ const eventually = <T>(what: string, ask: () => Promise<T | undefined | false>):
 
 const directoryOf = ({ directory }: Host): string => join(directory, 'snapshot');
 const textOf = ({ reason, command = '' }: Problem): string => `${reason} "${command}"`;
+const timesIn = (text: string): number[] =>
+  Array.from(text.matchAll(/\d{4}-\d\d-\d\dT[\d:.]+Z/g), ([time]) => Date.parse(time));
 const outputOf = ({ stdout, stderr }: Finished): string => `${stdout}${stderr}`;
 
 async function problemsOf({ cluster }: Scene): Promise<readonly Problem[]> {
@@ -133,8 +135,9 @@ async function rewind(
 
 /** Records the loss that a command has stated. Returns a check that the database has the data of that time. */
 function noteStatedTime(rewound: Rewound, result: Finished): (stored: Set<string>) => void {
-  const timeMs = Date.parse(/\d{4}-\d\d-\d\dT[\d:.]+Z/.exec(result.stderr)?.[0] ?? '');
-  assert.ok(timeMs > 0, `the command states no time: ${result.stderr}`);
+  const [timeMs = assert.fail(`the command states no time: ${result.stderr}`)] = timesIn(
+    result.stderr,
+  );
   rewound.step.statesLoss(timeMs, result);
   return (stored) => {
     const wrong = rewound.earlier.find(({ item, startMs, endMs }) =>
@@ -174,12 +177,14 @@ async function recover(rewound: Rewound): Promise<boolean> {
   const stored = await ordersInDatabase(rewound);
   await step.expect("the failover states its copy's time", async () => assertTime(stored));
   await step.expect('the failover names a newer backup', async () => {
-    if (inBackup.every((item) => stored.has(item))) return;
-    // A scheduled backup may have followed.
-    const backups = [backup, ...(await backupsOf(cluster))];
+    const lost = new Set(inBackup).difference(stored);
+    const last = rewound.earlier.findLast(({ item }) => lost.has(item));
+    if (last === undefined || namesBackup(output, backup)) return;
+    // The first time is the copy's.
+    const [, ...others] = timesIn(output);
     assert.ok(
-      backups.some((each) => namesBackup(output, each)),
-      `it does not name ${backup.id}`,
+      others.some((timeMs) => timeMs > last.startMs - PAUSE_MS),
+      `it has neither the ID nor the time of ${backup.id}`,
     );
   });
   return true;
