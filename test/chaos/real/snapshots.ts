@@ -170,6 +170,8 @@ async function recover(rewound: Rewound): Promise<boolean> {
         failover = { output: outputOf(result), assertTime: noteStatedTime(rewound, result) };
     }
     if (refused.length > 0 || (await cluster.volume()).operation !== undefined) return false;
+    // A host serves for a moment before its disk is refused, but it starts no task.
+    if ((await cluster.containers('shop_probe')).length < cluster.hosts.length) return false;
     return Promise.all(cluster.hosts.map((host) => cluster.clients.order(host, 'port')));
   });
   if (failover === undefined) return false;
