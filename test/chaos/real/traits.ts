@@ -9,6 +9,9 @@ export const TRAITS = [
   'pooled',
   'registry',
   'distant',
+  'one-manager',
+  'db-on-worker',
+  'standby-on-manager',
   ...VOLUME_POOLS,
 ] as const;
 export type Trait = (typeof TRAITS)[number];
