@@ -18,6 +18,7 @@ const PINNED: Readonly<Record<On, readonly string[]>> = {
     'com.skein.data-group',
     'com.skein.data-group.constraints',
     'com.skein.data-group.one-host',
+    'com.skein.data-group.reservations',
     'com.skein.defaults',
     'com.skein.drain',
     'com.skein.exec',
