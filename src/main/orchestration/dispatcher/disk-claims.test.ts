@@ -4,6 +4,7 @@ import { ClaimDiskResponseVerdict as Verdict } from '../../../shared/wire/gen/di
 import { NodeStatusState } from '../../../shared/wire/gen/types.ts';
 import { VolumeRecord, VolumeSettings } from '../../../shared/wire/gen/volume_records.ts';
 import type { Transaction } from '../../cluster/store/transaction.ts';
+import { changeBackupState } from '../../workloads/volumes/backup-state.ts';
 import { updatePolicy, volumeRecords } from '../../workloads/volumes/stored.ts';
 import { DiskClaims } from './disk-claims.ts';
 import { Bench, MANAGER } from './testing/bench.ts';
@@ -90,6 +91,24 @@ const volumeOn = (home: string, standby: string, directory = 'd'): VolumeRecord 
     home: { nodeId: home },
     standbys: [{ place: { nodeId: standby }, directory }],
   });
+
+for (const [what, change] of Object.entries<(tx: Transaction) => unknown>({
+  copy: (tx) => volumeRecords.update(tx, 'v', volumeOn('n1', 'n2', 'next')),
+  backup: (tx) =>
+    changeBackupState(tx, { id: 'v', value: volumeOn('n1', 'n2') }, () => ({ lastId: 'b' })),
+})) {
+  test(`[DSK8] the next leader refuses a disk from before the last ${what}`, async () => {
+    await using bench = await Bench.open(['n1', 'n2']);
+    await bench.store.update((tx) => volumeRecords.create(tx, 'v', volumeOn('n1', 'n2')));
+    const { claim } = termOn(bench);
+    await claim(A, 5);
+    await claim(A, 6);
+    assert.equal(await termOn(bench).claim(A, 5), CURRENT, 'an idle node causes no write');
+    await bench.store.update(change);
+    await claim(A, 7);
+    assert.equal(await termOn(bench).claim(A, 6), OLDER);
+  });
+}
 
 const setCopies = (tx: Transaction, count: number): void =>
   updatePolicy(tx, 'data', { settings: VolumeSettings.create({ copies: { count } }) }, () => 'p');

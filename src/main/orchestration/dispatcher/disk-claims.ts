@@ -16,6 +16,7 @@ import type { VolumeRecord } from '../../../shared/wire/gen/volume_records.ts';
 import { DISK_RECORDS, diskRecordId } from '../../cluster/store/disk-records.ts';
 import type { Store } from '../../cluster/store/transaction.ts';
 import type { View } from '../../cluster/store/view.ts';
+import { stateIdOf } from '../../workloads/volumes/backup-state.ts';
 import { isUp } from '../../workloads/volumes/moves/wishes.ts';
 import { settingsOf, volumeRecords } from '../../workloads/volumes/stored.ts';
 import {
@@ -76,6 +77,16 @@ function standbyWarning(view: View, nodeId: string): string {
     `${first} run "skein volume failover NAME", which sets this disk's data aside for "skein volume revert", ` +
     'or delete the copies with "skein volume update --copies 0 NAME"'
   );
+}
+
+/** Whether a volume of the node may have been copied or backed up since the node's mark was stored (DSK8). */
+function hasVolumeNews(view: View, nodeId: string): boolean {
+  const indexOf = (id: string): number => view.resources.get(id)?.meta.version.index ?? 0;
+  const storedAt = indexOf(diskRecordId(nodeId));
+  return volumeRecords
+    .all(view)
+    .filter(({ value }) => value.home?.nodeId === nodeId)
+    .some(({ id }) => Math.max(indexOf(id), indexOf(stateIdOf(id))) > storedAt);
 }
 
 export class DiskClaims {
@@ -164,12 +175,18 @@ export class DiskClaims {
     { nodeId, address, instance }: Claim,
     known: DiskRecord,
   ): Promise<ClaimDiskResponse> {
-    const { nowMs } = this.#options;
+    const { nowMs, store } = this.#options;
     const record = { ...known, address };
     this.#holders.set(nodeId, { record, instance, seenMs: nowMs() });
     for (const [key, rival] of this.#rivals)
       if (rival.nodeId === nodeId && rival.instance === instance) this.#rivals.delete(key);
-    if (mustStore(record, this.#stored(nodeId)?.mark)) await this.#store(record);
+    const stored = this.#stored(nodeId)?.mark;
+    const hasAdvanced = record.mark?.count !== stored?.count;
+    if (
+      mustStore(record, stored) ||
+      (hasAdvanced && store.view((view) => hasVolumeNews(view, nodeId)))
+    )
+      await this.#store(record);
     return ClaimDiskResponse.create({ nextCount: nextCount(record), periodMs: this.#periodMs });
   }
 

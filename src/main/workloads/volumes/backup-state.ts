@@ -20,7 +20,7 @@ export const backupStates = new RecordKind('volume-backup', VolumeBackupState, (
 /** A scheduled backup that has not succeeded this long after its time is overdue. */
 const OVERDUE_AFTER_MS = 3_600_000;
 
-const stateIdOf = (recordId: string): string => `backup-${recordId}`;
+export const stateIdOf = (recordId: string): string => `backup-${recordId}`;
 
 export const backupStateOf = (view: View, recordId: string): VolumeBackupState | undefined =>
   backupStates.get(view, stateIdOf(recordId))?.value;
