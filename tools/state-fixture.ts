@@ -36,6 +36,7 @@ import {
   addCarriedArchive,
   addDataToLose,
   addEarlyRestore,
+  addBuiltImage,
   addImageVolume,
   addLostLog,
   addRemovedFile,
@@ -421,6 +422,7 @@ async function writeHost(undo: Undo, entry: string): Promise<Written> {
   ];
   const b = await StoredHost.start(undo, network, 'b', { flags: ['worker', ...joins], entry });
   await a.until(`skein node ls | grep ' b .*ready'`);
+  await addBuiltImage(a);
   const c = await StoredHost.start(undo, network, 'c', { flags: ['worker', ...joins], entry });
   const lostVolume = await addDataToLose(a);
   await turnOnFailover(a, c);

@@ -87,21 +87,27 @@ export async function addRemovedFile(a: StoredHost): Promise<void> {
   await expectStored(a, "a removed service's file");
 }
 
-/** A built image, and what the removal of a service stores about its volume and its directory. `a` must be the only node. */
+const deployFile = (a: StoredHost, stack: string, file: object): Promise<string> =>
+  a.sh(
+    `echo '${JSON.stringify(file)}' | skein stack deploy --no-build --resolve-image never -c - ${stack}`,
+  );
+
+/** A build is stored only if the cluster has another node. */
+export async function addBuiltImage(a: StoredHost): Promise<void> {
+  await a.sh(`tar -cf - staff | docker -H unix://${a.engine.socketPath} import - crumb:1`);
+  const web = { build: '.', image: 'crumb:1', deploy: { replicas: 0 } };
+  await deployFile(a, 'built', { services: { web } });
+  await expectStored(a, 'a built image');
+}
+
+/** What the removal of a service stores about its volume and its directory. `a` must be the only node. */
 export async function addRemovedStack(a: StoredHost): Promise<void> {
-  const deploy = (stack: string, file: object): Promise<string> =>
-    a.sh(
-      `echo '${JSON.stringify(file)}' | skein stack deploy --no-build --resolve-image never -c - ${stack}`,
-    );
-  await deploy('built', {
-    services: { web: { build: '.', image: 'busybox', deploy: { replicas: 0 } } },
-  });
   const volumes = ['data:/data', `${HOME}/given:/given`];
   const web = { image: 'busybox', command: ['sleep', '9999'], stop_grace_period: '1s', volumes };
   for (const data of [{}, { external: true, name: 'given_data' }])
-    await deploy('given', { services: { web }, volumes: { data } });
+    await deployFile(a, 'given', { services: { web }, volumes: { data } });
   await a.sh('skein stack rm given');
-  await expectStored(a, 'a built image', 'an external volume', "a removed service's directory");
+  await expectStored(a, 'an external volume', "a removed service's directory");
 }
 
 /** The service is stopped, because a fixture has no containers: a running one would lose another log. */
