@@ -3,6 +3,7 @@
  * task's latest status in batches (SPEC.md, rules ENG1 to ENG6).
  */
 import assert from 'node:assert/strict';
+import { freeBuffer } from '../../shared/kit/free-buffer.ts';
 import { controllerStopped } from '../../shared/lanes/access.ts';
 import { messageOnly, Responder } from '../../shared/lanes/calls.ts';
 import type { Sender } from '../../shared/lanes/lane.ts';
@@ -143,7 +144,10 @@ export class TaskHost {
         break;
       case 'secrets':
         for (const id of message.drop) this.#dependencies.dropSecret(id);
-        for (const bytes of message.put) this.#dependencies.putSecret(Secret.decode(bytes));
+        for (const bytes of message.put) {
+          this.#dependencies.putSecret(Secret.decode(bytes));
+          freeBuffer(bytes);
+        }
         break;
       case 'configs':
         for (const id of message.drop) this.#dependencies.dropConfig(id);

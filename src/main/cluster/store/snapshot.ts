@@ -1,4 +1,5 @@
 /** A snapshot of the committed state, in slices that are each quick to build. */
+import { freeBuffer } from '../../../shared/kit/free-buffer.ts';
 import { encodeSlice } from './entry-codec.ts';
 import { OBJECT_KINDS } from './schema.ts';
 import type { Tables } from './tables.ts';
@@ -41,9 +42,16 @@ function* objectSlices(
     slice.push(bytes);
     sliceBytes += bytes.length;
     if (sliceBytes < SLICE_BYTES) continue;
-    yield encodeSlice(kind, slice);
+    yield finishSlice(kind, slice);
     slice = [];
     sliceBytes = 0;
   }
-  if (slice.length > 0) yield encodeSlice(kind, slice);
+  if (slice.length > 0) yield finishSlice(kind, slice);
+}
+
+/** An entry does not keep a large encoding, so this is its only use. */
+function finishSlice(kind: ObjectKind, objects: readonly Uint8Array[]): Uint8Array {
+  const slice = encodeSlice(kind, objects);
+  for (const bytes of objects) freeBuffer(bytes);
+  return slice;
 }

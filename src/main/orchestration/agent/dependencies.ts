@@ -1,4 +1,5 @@
 /** The secrets and configs of this node's tasks. Secrets are kept only in memory. */
+import { freeBuffer } from '../../../shared/kit/free-buffer.ts';
 import type { Config, Secret } from '../../../shared/wire/gen/objects.ts';
 
 export class Dependencies {
@@ -23,7 +24,12 @@ export class Dependencies {
 
   changeSecrets(put: readonly Secret[], drop: readonly string[]): void {
     for (const secret of put) this.#secrets.set(secret.id, secret);
-    for (const id of drop) this.#secrets.delete(id);
+    for (const id of drop) {
+      // Threads get copies, so nothing else refers to the data.
+      const secret = this.#secrets.get(id);
+      if (secret !== undefined) freeBuffer(secret.spec.data);
+      this.#secrets.delete(id);
+    }
   }
 
   changeConfigs(put: readonly Config[], drop: readonly string[]): void {

@@ -48,14 +48,11 @@ import { TaskLogs } from './task-logs.ts';
 
 /** All secrets are sent at once, and the sent files of one stack can take 16 MiB. */
 const OVERRUN_BYTES = 2 ** 31;
-/** Keeps a message of full secrets well below the lane's limit. */
-const SECRETS_BATCH = 32;
 
+/** One secret in each message, so that the lane needs no large buffers. */
 function* secretMessages(put: readonly Secret[], drop: readonly string[]): Iterable<ToTasks> {
-  for (let at = 0; at === 0 || at < put.length; at += SECRETS_BATCH) {
-    const batch = put.slice(at, at + SECRETS_BATCH).map((secret) => Secret.encode(secret));
-    yield { t: 'secrets', put: batch, drop: at + SECRETS_BATCH < put.length ? [] : drop };
-  }
+  for (const secret of put) yield { t: 'secrets', put: [Secret.encode(secret)], drop: [] };
+  if (drop.length > 0) yield { t: 'secrets', put: [], drop };
 }
 
 /** A task of this node: `bytes` is a `docker.swarmkit.v1.Task` that carries its newest status. */

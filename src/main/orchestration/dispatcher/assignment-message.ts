@@ -34,6 +34,8 @@ const TAG = {
 
 const { UPDATE, REMOVE } = AssignmentChangeAssignmentAction;
 
+const LARGE_SECRET_BYTES = 128 * 1024;
+
 const writer = new Writer();
 
 /** One change: action, then the assignment with its one item. Written back to front. */
@@ -79,6 +81,18 @@ function dependencyBytes(view: View, dependency: Dependency): Uint8Array | undef
   }
   const config = view.configs.get(dependency.id);
   return config === undefined ? undefined : Config.encode(config);
+}
+
+/**
+ * Takes the large secrets out of an incremental change, to be sent ahead of it in one message each. A message is
+ * copied several times on its way, and the sent files of one task can take 16 MiB.
+ */
+export function splitDelta(view: View, delta: Delta): { ahead: readonly Dependency[]; rest: Delta } {
+  const isLarge = ({ kind, id }: Dependency): boolean =>
+    kind === 'secret' && (view.secrets.get(id)?.spec.data.length ?? 0) >= LARGE_SECRET_BYTES;
+  const ahead = delta.complete ? [] : delta.dependencies.filter(isLarge);
+  if (ahead.length === 0) return { ahead, rest: delta };
+  return { ahead, rest: { ...delta, dependencies: delta.dependencies.filter((each) => !isLarge(each)) } };
 }
 
 /**

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { AssignmentsMessageType } from '../../../shared/wire/gen/dispatcher.ts';
-import { Task } from '../../../shared/wire/gen/objects.ts';
+import { Secret, Task } from '../../../shared/wire/gen/objects.ts';
 import { TaskState, TaskStatus } from '../../../shared/wire/gen/types.ts';
 import { BURST } from './pace.ts';
 import { Bench, changesOf, needing } from './testing/bench.ts';
@@ -156,6 +156,28 @@ test('[DSP8] secrets and configs come before their first task and go after their
     'remove secret/s2',
     'remove task/b',
   ]);
+});
+
+test('[DSP40] large secrets go ahead of their task one by one, except in a complete set', async () => {
+  await using bench = await Bench.open();
+  await bench.createSecret('small');
+  for (const id of ['s1', 's2']) {
+    const spec = { annotations: { name: id }, data: new Uint8Array(128 * 1024) };
+    await bench.write((tx) => tx.secrets.create(Secret.create({ id, spec })));
+  }
+  const { sessionId, inbox } = await open(bench);
+  await bench.createTask('a', needing(['s1', 'small', 's2'], []));
+  const messages = [await inbox.next(), await inbox.next(), await inbox.next()];
+  assert.deepEqual(
+    messages.map((each) => [each.type, each.appliesTo, each.resultsIn, changesOf(each)]),
+    [
+      [INCREMENTAL, '1', '2', ['update secret/s1']],
+      [INCREMENTAL, '2', '3', ['update secret/s2']],
+      [INCREMENTAL, '3', '4', ['update secret/small', 'update task/a']],
+    ],
+  );
+  const complete = await bench.assignments(sessionId).next();
+  assert.deepEqual([complete.type, complete.changes.length], [COMPLETE, 4]);
 });
 
 test('[DSP8] a task that has ended takes no secret with it; references count as needs', async () => {

@@ -14,6 +14,7 @@ import {
   type CipherGCM,
   type KeyObject,
 } from 'node:crypto';
+import { freeBuffer } from '../../../../shared/kit/free-buffer.ts';
 
 export const DATA_KEY_BYTES = 32;
 const MARK_BYTES = 4;
@@ -92,7 +93,9 @@ export class Cipher {
     cipher.setAAD(Buffer.from(place));
     const body = cipher.update(plain);
     cipher.final(); // a stream cipher has no final block
-    return Buffer.concat([head, body, cipher.getAuthTag()]);
+    const record = Buffer.concat([head, body, cipher.getAuthTag()]);
+    freeBuffer(body);
+    return record;
   }
 
   #begin(): Encryptor {

@@ -1,5 +1,6 @@
 /** Stores snapshot contents as pieces in the log's database, in short transactions. */
 import assert from 'node:assert/strict';
+import { freeBuffer } from '../../../../shared/kit/free-buffer.ts';
 import type { SnapshotMeta, StoredSnapshot } from './durable-log.ts';
 import type { Description } from './records.ts';
 import { SHORT, type EncryptedDatabase, type EncryptedTable } from './encrypted-database.ts';
@@ -28,9 +29,11 @@ export class SnapshotPieces {
     let gathered: Uint8Array[] = [];
     const write = async (): Promise<void> => {
       const from = pieces - gathered.length;
+      const records = gathered.map((chunk, i) => this.#table.encrypt([meta.index, from + i], chunk));
       await this.#database.write(() => {
-        for (const [i, chunk] of gathered.entries()) this.#table.put([meta.index, from + i], chunk);
+        for (const [i, record] of records.entries()) this.#table.putEncrypted([meta.index, from + i], record);
       });
+      for (const record of records) freeBuffer(record);
       gathered = [];
       written = bytes;
     };

@@ -2,6 +2,7 @@
 import { access, constants, stat } from 'node:fs/promises';
 import { join, posix } from 'node:path';
 import type Docker from 'dockerode';
+import { freeBuffer } from '../../../../../shared/kit/free-buffer.ts';
 import { call } from '../../../../../shared/host/docker/calls.ts';
 import {
   EMPTY_DIRECTORY,
@@ -171,6 +172,7 @@ export class TaskArchives {
         const active = await activeOn(docker, place.name, cancellation);
         await this.#fill(volume, place, { container: containerId, archive, user, active });
       });
+      if (archive !== undefined) freeBuffer(archive);
     }
   }
 
