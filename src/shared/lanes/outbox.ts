@@ -5,6 +5,7 @@
  * A message is encoded immediately, so later mutation has no effect, an encoding error reaches the
  * sender, and the queue is bounded in exact bytes.
  */
+import { freeBuffer } from '../kit/free-buffer.ts';
 import { Encoder } from './codec.ts';
 import { FrameWriter } from './frames.ts';
 import { LaneError } from './lane-error.ts';
@@ -97,6 +98,7 @@ export class Outbox {
       this.#firstOffset = 0;
       this.#queueBytes -= frame.bytes.length;
       this.#wrote(frame.bytes.length);
+      freeBuffer(frame.bytes);
       done += 1;
     }
     if (done > 0) this.#queue = this.#queue.slice(done);

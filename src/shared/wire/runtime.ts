@@ -9,6 +9,7 @@
  * 64-bit value that a JavaScript number cannot hold exactly (fields that use the whole range are
  * bigints). Unknown fields are skipped, as every SwarmKit manager does.
  */
+import { freeBuffer } from '../kit/free-buffer.ts';
 import { codeUnit } from '../kit/code-unit.ts';
 
 /** A message could not be decoded: `detail` says what is wrong and where. */
@@ -56,6 +57,9 @@ export const EMPTY_BYTES: Uint8Array = new Uint8Array(0);
 
 const DEPTH_MAX = 64;
 
+/** A writer does not keep a larger buffer after `finish`. */
+const KEPT_BYTES_MAX = 8 * 2 ** 20;
+
 /** Writes from the end of a growing buffer towards its start. */
 export class Writer {
   #buffer: Buffer;
@@ -78,6 +82,7 @@ export class Writer {
     const used = this.length;
     const grown = Buffer.allocUnsafeSlow(Math.max(this.#buffer.length * 2, used + bytes + 1024));
     this.#buffer.copy(grown, grown.length - used, this.#start);
+    freeBuffer(this.#buffer);
     this.#buffer = grown;
     this.#start = grown.length - used;
   }
@@ -196,6 +201,10 @@ export class Writer {
   finish(): Uint8Array {
     const out = new Uint8Array(this.length);
     out.set(this.#buffer.subarray(this.#start));
+    if (this.#buffer.length > KEPT_BYTES_MAX) {
+      freeBuffer(this.#buffer);
+      this.#buffer = Buffer.allocUnsafeSlow(0);
+    }
     this.#start = this.#buffer.length;
     return out;
   }

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { fc } from '../../../../test/support/fast-check.ts';
 import { Code, RpcError } from '../../../shared/rpc/errors.ts';
-import { frame, FrameReader } from './frames.ts';
+import { frame, FrameReader, freeMessage } from './frames.ts';
 
 test('messages come out whole, however their frames were cut', () => {
   fc.assert(
@@ -42,4 +42,15 @@ test('a compressed message is refused', () => {
     () => new FrameReader().push(Buffer.of(1, 0, 0, 0, 0)),
     (error) => error instanceof RpcError && error.code === Code.INTERNAL,
   );
+});
+
+test('a large message is freed, unless the next one shares its buffer', () => {
+  const framed = frame(new Uint8Array(2 ** 20));
+  const lengthsAfterFreeing = (chunk: Buffer): number[] => {
+    const messages = new FrameReader().push(chunk);
+    for (const message of messages) freeMessage(message);
+    return messages.map(({ length }) => length);
+  };
+  assert.deepEqual(lengthsAfterFreeing(Buffer.concat([framed, framed])), [2 ** 20, 2 ** 20]);
+  assert.deepEqual(lengthsAfterFreeing(framed), [0]);
 });

@@ -1,4 +1,5 @@
 /** gRPC framing: each message is prefixed with one byte of flags and four of length. */
+import { freeBuffer } from '../../../shared/kit/free-buffer.ts';
 import { Code, RpcError } from '../../../shared/rpc/errors.ts';
 
 const HEAD_BYTES = 5;
@@ -10,6 +11,11 @@ export function frame(message: Uint8Array): Buffer {
   framed.writeUInt32BE(message.length, 1);
   framed.set(message, HEAD_BYTES);
   return framed;
+}
+
+/** Frees a message of `FrameReader`, unless it shares its buffer with another. */
+export function freeMessage({ buffer, byteOffset, length }: Uint8Array): void {
+  if (byteOffset === HEAD_BYTES) freeBuffer(new Uint8Array(buffer, 0, HEAD_BYTES + length));
 }
 
 /** Splits a byte stream into messages, regardless of chunk boundaries. */

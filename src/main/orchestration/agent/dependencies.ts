@@ -18,7 +18,7 @@ export class Dependencies {
 
   /** Called before a complete set is applied. */
   clear(): void {
-    this.#secrets.clear();
+    this.changeSecrets([], [...this.#secrets.keys()]);
     this.#configs.clear();
   }
 

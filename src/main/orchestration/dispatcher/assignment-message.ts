@@ -39,10 +39,6 @@ const LARGE_SECRET_BYTES = 128 * 1024;
 const writer = new Writer();
 
 /** One change: action, then the assignment with its one item. Written back to front. */
-function writeChange(itemTag: number, item: Uint8Array, action: number): void {
-  writeChangeOf(itemTag, () => writer.raw(item), action);
-}
-
 function writeChangeOf(itemTag: number, writeItem: () => void, action: number): void {
   const change = writer.length;
   if (action !== 0) {
@@ -60,6 +56,9 @@ function writeChangeOf(itemTag: number, writeItem: () => void, action: number): 
   writer.varint(TAG.changes);
 }
 
+const writeSecret = (secret: Secret): void =>
+  writeChangeOf(TAG.secret, () => Secret.write(writer, secret), UPDATE);
+
 /** A removal carries `{ id }` alone. */
 function writeRemoval(itemTag: number, id: string): void {
   const writeId = (): void => {
@@ -70,17 +69,18 @@ function writeRemoval(itemTag: number, id: string): void {
 }
 
 /**
- * Undefined if the object was removed meanwhile, so that the task fails on the node with that
+ * Writes nothing if the object was removed meanwhile, so that the task fails on the node with that
  * reason, or if a driver provides the secret.
  */
-function dependencyBytes(view: View, dependency: Dependency): Uint8Array | undefined {
-  if (dependency.kind === 'secret') {
-    const secret = view.secrets.get(dependency.id);
+function writeDependency(view: View, { kind, id }: Dependency): void {
+  if (kind === 'secret') {
+    const secret = view.secrets.get(id);
     const isHere = secret !== undefined && !secret.internal && secret.spec.driver === undefined;
-    return isHere ? Secret.encode(secret) : undefined;
+    if (isHere) writeSecret(secret);
+    return;
   }
-  const config = view.configs.get(dependency.id);
-  return config === undefined ? undefined : Config.encode(config);
+  const config = view.configs.get(id);
+  if (config !== undefined) writeChangeOf(TAG.config, () => Config.write(writer, config), UPDATE);
 }
 
 /**
@@ -119,12 +119,8 @@ export function assignmentsMessage(
     if (changed === undefined) writeChangeOf(TAG.task, () => row.write(writer), UPDATE);
     else writeChangeOf(TAG.task, () => Task.write(writer, changed), UPDATE);
   }
-  for (const secret of given.secrets) writeChange(TAG.secret, Secret.encode(secret), UPDATE);
-  for (const dependency of delta.dependencies.toReversed()) {
-    const bytes = dependencyBytes(view, dependency);
-    if (bytes === undefined) continue;
-    writeChange(dependency.kind === 'secret' ? TAG.secret : TAG.config, bytes, UPDATE);
-  }
+  for (const secret of given.secrets) writeSecret(secret);
+  for (const dependency of delta.dependencies.toReversed()) writeDependency(view, dependency);
   writer.string(String(sequence + 1));
   writer.varint(TAG.resultsIn);
   if (sequence > 0) {
