@@ -185,7 +185,9 @@ function parseList(line: string, bytesMax: number): readonly Listed[] {
 /** @throws Error if the archive is damaged, too large, or has a path that leads out of it */
 export function unpackArchive(archive: Uint8Array): readonly ArchiveEntry[] {
   const maxOutputLength = ARCHIVE_LIMITS.bytes + LIST_BYTES_MAX;
-  const bytes = zstdDecompressSync(archive, { maxOutputLength });
+  // Files that do not compress then fit in one chunk, which is not copied again.
+  const chunkSize = archive.length + 64 * 1024;
+  const bytes = zstdDecompressSync(archive, { maxOutputLength, chunkSize });
   let offset = 0;
   const next = (): readonly ArchiveEntry[] => {
     const length = bytes.subarray(offset, offset + LIST_BYTES_MAX).indexOf('\n') + 1;

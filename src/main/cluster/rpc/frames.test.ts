@@ -44,13 +44,14 @@ test('a compressed message is refused', () => {
   );
 });
 
+function lengthsAfterFreeing(chunk: Buffer): number[] {
+  const messages = new FrameReader().push(chunk);
+  for (const message of messages) freeMessage(message);
+  return messages.map(({ length }) => length);
+}
+
 test('a large message is freed, unless the next one shares its buffer', () => {
   const framed = frame(new Uint8Array(2 ** 20));
-  const lengthsAfterFreeing = (chunk: Buffer): number[] => {
-    const messages = new FrameReader().push(chunk);
-    for (const message of messages) freeMessage(message);
-    return messages.map(({ length }) => length);
-  };
   assert.deepEqual(lengthsAfterFreeing(Buffer.concat([framed, framed])), [2 ** 20, 2 ** 20]);
   assert.deepEqual(lengthsAfterFreeing(framed), [0]);
 });

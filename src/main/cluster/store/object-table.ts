@@ -6,6 +6,7 @@
  * lookup on the head returns the committed matches without those IDs, plus the overlay's matches.
  */
 import assert from 'node:assert/strict';
+import { freeBuffer } from '../../../shared/kit/free-buffer.ts';
 import type { Writer } from '../../../shared/wire/runtime.ts';
 import { peekId } from './entry-codec.ts';
 import { Entry, IndexedSet } from './indexed-set.ts';
@@ -189,7 +190,10 @@ export class ObjectCore<T extends Stored> {
         this.#setPending(id, before);
         this.#headSize -= growth;
       },
-      commit: () => this.#commit(action, entry, next),
+      commit: () => {
+        freeBuffer(bytes); // the entry does not keep a large encoding
+        return this.#commit(action, entry, next);
+      },
       settle: () => undefined,
       drop: () => undefined,
     };

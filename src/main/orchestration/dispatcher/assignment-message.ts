@@ -87,12 +87,18 @@ function writeDependency(view: View, { kind, id }: Dependency): void {
  * Takes the large secrets out of an incremental change, to be sent ahead of it in one message each. A message is
  * copied several times on its way, and the sent files of one task can take 16 MiB.
  */
-export function splitDelta(view: View, delta: Delta): { ahead: readonly Dependency[]; rest: Delta } {
+export function splitDelta(
+  view: View,
+  delta: Delta,
+): { ahead: readonly Dependency[]; rest: Delta } {
   const isLarge = ({ kind, id }: Dependency): boolean =>
     kind === 'secret' && (view.secrets.get(id)?.spec.data.length ?? 0) >= LARGE_SECRET_BYTES;
   const ahead = delta.complete ? [] : delta.dependencies.filter(isLarge);
   if (ahead.length === 0) return { ahead, rest: delta };
-  return { ahead, rest: { ...delta, dependencies: delta.dependencies.filter((each) => !isLarge(each)) } };
+  return {
+    ahead,
+    rest: { ...delta, dependencies: delta.dependencies.filter((each) => !isLarge(each)) },
+  };
 }
 
 /**

@@ -7,7 +7,7 @@ import { NodeRole } from '../../../shared/wire/gen/types.ts';
 import type { View } from '../../cluster/store/view.ts';
 
 /** A manager holds each byte once, and up to three times while it receives a snapshot. */
-const MEMORY_SHARE = 1 / 8;
+const MEMORY_SHARE = 1 / 10;
 
 /** Older managers and Docker Engines report only the host's memory. */
 const memoryOf = ({ description }: Node): number =>

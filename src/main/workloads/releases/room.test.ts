@@ -28,7 +28,7 @@ async function setUp() {
     const description = { resources: { memoryBytes }, engine: { labels } };
     return store.update((tx) => tx.nodes.create(Node.create({ id, role, description })));
   };
-  await addNode('manager', NodeRole.MANAGER, 2 ** 30, 8 * BUDGET);
+  await addNode('manager', NodeRole.MANAGER, 2 ** 30, 10 * BUDGET);
   await addNode('worker', NodeRole.WORKER, 8);
   const take = (stack: string) =>
     lock(context, LockStackRequest.create({ stack, lockId: 'a', action: 'deploy' }));
@@ -105,7 +105,7 @@ test('[RLS101] files stay that the deploy uses again, or that a locked stack may
 test('[RLS102] over the budget, only a deploy that adds bytes is refused, and nothing is removed', async () => {
   const { addNode, deploy, kept } = await setUp();
   for (let i = 0; i < 5; i += 1) await deploy('shop', 1200);
-  await addNode('older', NodeRole.MANAGER, 8 * 2000);
+  await addNode('older', NodeRole.MANAGER, 10 * 2000);
   assert.match((await deploy('shop', 1))?.refusal ?? '', /build the files into the image/);
   await deploy('shop', 0);
   assert.deepEqual(kept('shop'), [6, 5, 4, 3, 2, 1]);

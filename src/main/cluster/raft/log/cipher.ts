@@ -121,10 +121,9 @@ export class Cipher {
     try {
       const decipher = createDecipheriv(ALGORITHM, key, encrypted.subarray(MARK_BYTES, HEAD_BYTES));
       decipher.setAAD(Buffer.from(place)).setAuthTag(encrypted.subarray(body));
-      return Buffer.concat([
-        decipher.update(encrypted.subarray(HEAD_BYTES, body)),
-        decipher.final(),
-      ]);
+      const plain = decipher.update(encrypted.subarray(HEAD_BYTES, body));
+      decipher.final(); // checks the tag
+      return plain;
     } catch (error) {
       throw unreadable(place, error);
     }

@@ -46,7 +46,7 @@ export interface DurableLog extends LogStorage, AsyncDisposable {
    * there is a snapshot, and replaces the whole log.
    */
   save(persist: Persist, received?: ReceivedSnapshot): Promise<void>;
-  /** Stores a local snapshot chunk by chunk, and deletes the previous one. */
+  /** Stores a local snapshot chunk by chunk, and deletes the previous one. It may free the chunks. */
   saveSnapshot(meta: SnapshotMeta, chunks: AsyncIterable<Uint8Array>): Promise<void>;
   /** The newest snapshot. The caller must dispose of it. */
   readSnapshot(): StoredSnapshot | undefined;

@@ -22,6 +22,7 @@ export class SnapshotPieces {
   async write(
     meta: SnapshotMeta,
     chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
+    onStored?: (chunk: Uint8Array) => void,
   ): Promise<Description> {
     let pieces = 0;
     let bytes = 0;
@@ -29,11 +30,15 @@ export class SnapshotPieces {
     let gathered: Uint8Array[] = [];
     const write = async (): Promise<void> => {
       const from = pieces - gathered.length;
-      const records = gathered.map((chunk, i) => this.#table.encrypt([meta.index, from + i], chunk));
+      const records = gathered.map((chunk, i) =>
+        this.#table.encrypt([meta.index, from + i], chunk),
+      );
       await this.#database.write(() => {
-        for (const [i, record] of records.entries()) this.#table.putEncrypted([meta.index, from + i], record);
+        for (const [i, record] of records.entries())
+          this.#table.putEncrypted([meta.index, from + i], record);
       });
       for (const record of records) freeBuffer(record);
+      for (const chunk of gathered) onStored?.(chunk);
       gathered = [];
       written = bytes;
     };

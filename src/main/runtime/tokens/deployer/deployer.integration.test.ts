@@ -483,7 +483,7 @@ test('a deployer', async (t) => {
   await t.test('[TOK31] [RLS100] [RLS102] cannot fill the memory of a small manager', async () => {
     const store = leader.manager?.store ?? assert.fail();
     // Its budget is 100 kB.
-    const description = { resources: { memoryBytes: 800_000 } };
+    const description = { resources: { memoryBytes: 1_000_000 } };
     const small = Node.create({ id: 'small', role: NodeRole.MANAGER, description });
     const spec = { ...small.spec, desiredRole: NodeRole.MANAGER };
     await store.update((tx) => tx.nodes.create({ ...small, spec }));
