@@ -1,5 +1,6 @@
 /** Stores snapshot contents as pieces in the log's database, in short transactions. */
 import assert from 'node:assert/strict';
+import { freeBuffer } from '../../../../shared/kit/free-buffer.ts';
 import type { SnapshotMeta, StoredSnapshot } from './durable-log.ts';
 import type { Description } from './records.ts';
 import { SHORT, type EncryptedDatabase, type EncryptedTable } from './encrypted-database.ts';
@@ -21,6 +22,7 @@ export class SnapshotPieces {
   async write(
     meta: SnapshotMeta,
     chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
+    onStored?: (chunk: Uint8Array) => void,
   ): Promise<Description> {
     let pieces = 0;
     let bytes = 0;
@@ -28,9 +30,15 @@ export class SnapshotPieces {
     let gathered: Uint8Array[] = [];
     const write = async (): Promise<void> => {
       const from = pieces - gathered.length;
+      const records = gathered.map((chunk, i) =>
+        this.#table.encrypt([meta.index, from + i], chunk),
+      );
       await this.#database.write(() => {
-        for (const [i, chunk] of gathered.entries()) this.#table.put([meta.index, from + i], chunk);
+        for (const [i, record] of records.entries())
+          this.#table.putEncrypted([meta.index, from + i], record);
       });
+      for (const record of records) freeBuffer(record);
+      for (const chunk of gathered) onStored?.(chunk);
       gathered = [];
       written = bytes;
     };
