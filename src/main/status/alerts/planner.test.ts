@@ -373,6 +373,14 @@ test('[ALR7] muting holds messages back, and heartbeats stop only for a problem 
   assert.equal(world.received.at(-1)?.type, 'heartbeat');
 });
 
+test('[ALR7] stored times that are ahead are sent, and do not stop heartbeats', () => {
+  const world = new World({ heartbeat: durationOf(MINUTE) });
+  world.add('a', { code: 'clock', kind: 'cluster' });
+  world.run(10 * MINUTE);
+  assert.deepEqual(world.changes, [['+a']]);
+  assert.equal(world.received.at(-1)?.type, 'heartbeat');
+});
+
 test('[ALR62] heartbeats continue when the clock is set in either direction', () => {
   const world = new World({ heartbeat: durationOf(MINUTE) });
   for (const [index, days] of [0, 100, 0, -365, 0].entries()) {

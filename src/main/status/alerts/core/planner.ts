@@ -93,6 +93,10 @@ const objectOf = ({ key }: { readonly key: string }): string => key.slice(key.in
 const isAbout = (item: AlertItem, outage: Outage): boolean =>
   outage.stack === '' ? objectOf(item) === objectOf(outage) : item.stack === outage.stack;
 
+/** It can last for months, and nobody can end it sooner. Without heartbeats, an outage would go unnoticed meanwhile. */
+const isOfStoredTimes = ({ code, kind }: AlertItem): boolean =>
+  code === 'clock' && kind === 'cluster';
+
 export class Planner {
   readonly #timing: Timing;
   readonly #newId: () => string;
@@ -180,7 +184,7 @@ export class Planner {
     const action = isSilent ? undefined : this.#report(state);
     if (action !== undefined || alert.heartbeat === undefined) return action;
     // Heartbeats continue while muted, or the monitor that waits for them would raise the alarm.
-    const isWell = state.open.length === 0 && state.pending === undefined;
+    const isWell = state.open.every(isOfStoredTimes) && state.pending === undefined;
     const isDue = Math.abs(hostMs - this.#heartbeatMs) >= durationMs(alert.heartbeat);
     if (!(isSilent || isWell) || !isDue) return undefined;
     this.#heartbeatMs = hostMs;

@@ -42,7 +42,8 @@ export function titleOf(
 export const utcText = (ms: number): string =>
   `${timeText(timestampOf(ms)).slice(0, 19).replace('T', ' ')} UTC`;
 
-const subjectOf = ({ code, kind, name }: AlertItem): string => `${code}: ${kind} ${name}`;
+const subjectOf = ({ code, kind, name }: AlertItem): string =>
+  `${code}: ${kind === name ? name : `${kind} ${name}`}`;
 
 const siteOf = ({ kind, name, addresses }: AlertItem): string =>
   `${kind} ${name} (${addresses.join(', ')})`;
