@@ -11,6 +11,12 @@ const NAMED_MAX = 3;
 const textOf = ({ pointId, dataAt }: UnknownBackup): string =>
   `${pointId} of ${secondText(millisOf(dataAt))}`;
 
+/** After a second return to a snapshot, the newest point lacks what was written after the first. */
+function othersText(backups: readonly UnknownBackup[]): string {
+  const count = new Set(backups.map(({ pointId }) => pointId)).size - 1;
+  return count === 0 ? '' : `, and ${count} more since ${secondText(millisOf(backups[0]?.dataAt))}`;
+}
+
 /** The newest of the points with the most volumes, because the last one may have been interrupted. */
 const bestOf = (backups: readonly UnknownBackup[]): UnknownBackup | undefined =>
   [...Map.groupBy(backups, ({ pointId }) => pointId).values()]
@@ -23,13 +29,15 @@ export function unknownBackupProblems(view: View): Found[] {
   const points = [...Map.groupBy(all, ({ stack, name }) => stack || name)]
     .flatMap(([subject, backups]) => {
       const point = subject === '' ? undefined : bestOf(backups);
-      return point === undefined ? [] : { subject, point };
+      return point === undefined ? [] : { subject, point, backups };
     })
     .toSorted((a, b) => (a.subject < b.subject ? -1 : 1));
   const named = points.slice(0, NAMED_MAX);
   const state = all.findLast(({ name }) => name === '');
   const parts = [
-    ...named.map(({ subject, point }) => `${subject} (${textOf(point)})`),
+    ...named.map(
+      ({ subject, point, backups }) => `${subject} (${textOf(point)}${othersText(backups)})`,
+    ),
     ...(points.length > named.length ? [`${points.length - named.length} more`] : []),
     ...(state === undefined ? [] : [`the cluster's state (${textOf(state)})`]),
   ];

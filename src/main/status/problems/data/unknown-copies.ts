@@ -3,7 +3,7 @@ import { skeinCommand } from '../../../../shared/client/diagnosis/diagnosis.ts';
 import { unknownCopiesOf } from '../../../../shared/model/data/unknown-copies.ts';
 import { directoryVolumeName } from '../../../../shared/model/data/volumes.ts';
 import { millisOf, secondText } from '../../../../shared/model/time.ts';
-import type { SetAsideData } from '../../../../shared/wire/gen/volume_records.ts';
+import type { SetAsideData, VolumeRecord } from '../../../../shared/wire/gen/volume_records.ts';
 import type { View } from '../../../cluster/store/view.ts';
 import { byId } from '../../../workloads/volumes/moves/groups.ts';
 import { copyHistories, volumeRecords } from '../../../workloads/volumes/stored.ts';
@@ -13,6 +13,16 @@ import { stackOfServices } from './protections.ts';
 const foundText = (names: readonly string[], { place, at }: SetAsideData): string =>
   `node ${place?.hostname ?? ''} has a copy of ${names.join(', ')} from ${secondText(millisOf(at))} that the cluster has no record of, ` +
   'as after a return to a snapshot or a cluster backup';
+
+/** After a second return to a snapshot, the newest copy lacks what was written after the first. */
+function othersText(record: VolumeRecord): string {
+  const times = unknownCopiesOf(record)
+    .slice(1)
+    .map(({ at }) => secondText(millisOf(at)));
+  return times.length === 0
+    ? ''
+    : ` So are earlier ones from ${times.join(', ')}; if the cluster went back more than once, they have other writes.`;
+}
 
 /** The volumes that were copied together have one problem. */
 function ofVolumes(view: View): readonly Found[] {
@@ -33,7 +43,7 @@ function ofVolumes(view: View): readonly Found[] {
     const users = members.flatMap((each) => each.record.users.map(({ service }) => service));
     const take = skeinCommand('volume', 'revert', directoryVolumeName(record.name, data.directory));
     const reason =
-      `${foundText(names, data)}. It is set aside. If the data on node ${record.home?.hostname ?? ''} went back too, take the copy with "${take}". ` +
+      `${foundText(names, data)}. It is set aside.${othersText(record)} If the data on node ${record.home?.hostname ?? ''} went back too, take the copy with "${take}". ` +
       `To carry on without it, run "${skeinCommand('volume', 'confirm', ...names)}"`;
     const command = skeinCommand('volume', 'ls', '--all');
     return [
