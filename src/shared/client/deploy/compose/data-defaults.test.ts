@@ -16,8 +16,8 @@ import { readState } from '../state.ts';
 type Services = Record<string, object>;
 
 /** Resolves with the plan's lines about each service. */
-async function deploy(cluster: Cluster, services: Services, { isOlder = false } = {}) {
-  const file = JSON.stringify({ services, volumes: { rows: {}, files: {} } });
+async function deploy(cluster: Cluster, services: Services, { isOlder = false, top = {} } = {}) {
+  const file = JSON.stringify({ ...top, services, volumes: { rows: {}, files: {} } });
   const desired = readStack({ name: 's', files: { 'compose.yaml': file } });
   const state = await readState(cluster, desired);
   const managers = state.managers.map((each) => (isOlder ? { ...each, features: [] } : each));
@@ -167,6 +167,17 @@ test('[DATA24] a first deploy is refused if no node has room for the group, besi
       );
     });
     await assert.rejects(deploy(cluster, services), /has room for 3GiB/);
+  }));
+
+test("[DATA24] under a stack's copies, a first deploy is refused only for a member that fits nowhere", () =>
+  withNodes(async (cluster) => {
+    const top = { 'x-skein': { copies: { count: 1 } } };
+    const web = (gib: number) => ({ ...reserving(gib), volumes: ['files:/d'] });
+    await assert.rejects(
+      deploy(cluster, { db: reserving(2), web: web(6) }, { top }),
+      /s_web.*6GiB/,
+    );
+    await deploy(cluster, { db: reserving(2), web: web(4) }, { top });
   }));
 
 test('[DATA24] [DATA25] a job counts beside its dependencies, and the label is no reason for an update', () =>

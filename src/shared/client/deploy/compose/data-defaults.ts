@@ -126,6 +126,12 @@ export class DataDefaults {
       for (const { annotations } of group) this.#newGroups.set(annotations.name, group);
       this.#refuse(group, whyNoRoom(group, draft));
     }
+    // The stack's copies let a service run apart from the others, but it must fit somewhere.
+    const { writers } = this.#stack;
+    for (const spec of isNew(writers) ? writers : []) {
+      if (!this.#newGroups.has(spec.annotations.name))
+        this.#refuse([spec], whyNoRoom([spec], draft));
+    }
   }
 
   /** A limited deploy is refused only for the groups that it begins to create. */

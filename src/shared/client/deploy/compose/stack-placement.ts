@@ -25,6 +25,11 @@ export class StackPlacement {
     this.#volumes = new Map(this.#writers.map((spec) => [spec.annotations.name, volumesOf(spec)]));
   }
 
+  /** The services with volumes under the block. */
+  get writers(): readonly ServiceSpec[] {
+    return this.#writers;
+  }
+
   #homeOf(volume: string): string | undefined {
     return this.#draft.current.volumes?.find(({ name }) => name === volume)?.record?.home?.nodeId;
   }
