@@ -131,6 +131,7 @@ test("[VAPI72] it asks, and leaves nothing of a stack but its backups' records",
   assert.match(stderr, /stays: \/files\/db on node m1/);
   assert.deepEqual(lab.onDisk(), ['shop_old_cache', 'shop_old_data']);
   assert.deepEqual(lab.stored(), before);
+  assert.match((await lab.rm('--volumes', 'shpo')).stderr, /stack shpo has no services or volumes/);
 });
 
 test('[VAPI72] it deletes the built images that no other stack uses', async (t) => {

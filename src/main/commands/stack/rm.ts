@@ -83,13 +83,16 @@ export class StackRmCommand extends ClientCommand {
       if (flags.yes) this.terminal.err(`${consequence}\n`);
       await confirm(flags, consequence);
     }
-    const { notes, left } = await removeStackWithData(
+    const { notes, left, wasFound } = await removeStackWithData(
       cluster,
       stack,
       plan.volumes,
       lockOptions(this.terminal),
     );
     for (const note of new Set(notes).difference(new Set(plan.notes))) this.#note(note);
+    // A repeated command must succeed when a returning node has deleted the last copies.
+    if (!wasFound && plan.volumes.length + left.length === 0)
+      this.#note(`stack ${stack} has no services or volumes to remove; check the name`);
     if (left.length === 0) return;
     throw new CommandError([
       `cannot delete all data of stack ${stack}. Its services are removed, and this is left:`,

@@ -49,14 +49,15 @@ export const removeStackWithData = (
   stack: string,
   volumes: readonly string[],
   options: LockOptions,
-): Promise<RemoveStackDataResponse> =>
+): Promise<RemoveStackDataResponse & { readonly wasFound: boolean }> =>
   withStackLock(cluster, { ...options, stack, action: 'removal' }, async (lock) => {
-    await removeLocked(cluster, lock);
-    return resuming(
+    const wasFound = await removeLocked(cluster, lock);
+    const response = await resuming(
       cluster,
       () => cluster.volumes.RemoveStackData({ stack, volumes }, { signal: lock.signal }),
       lock,
     );
+    return { ...response, wasFound };
   });
 
 /** Resolves with false if nothing belongs to the stack. */
