@@ -33,10 +33,10 @@ import { until } from '../test/support/until.ts';
 import { WAIT_MS } from '../test/support/hosts.ts';
 import { startKnot } from '../test/support/knot.ts';
 import {
+  addBuiltImage,
   addCarriedArchive,
   addDataToLose,
   addEarlyRestore,
-  addBuiltImage,
   addImageVolume,
   addLostLog,
   addRemovedFile,
@@ -405,6 +405,7 @@ async function writeHost(undo: Undo, entry: string): Promise<Written> {
   await restoreItself(a, '--resume-backups');
   await restoreItself(a);
   await addUnknownBackup(a);
+  await addBuiltImage(a);
   await addBoundNetwork(a);
   await addReleaseThatStays(a);
   await addKeptUpgrade(a);
@@ -422,7 +423,6 @@ async function writeHost(undo: Undo, entry: string): Promise<Written> {
   ];
   const b = await StoredHost.start(undo, network, 'b', { flags: ['worker', ...joins], entry });
   await a.until(`skein node ls | grep ' b .*ready'`);
-  await addBuiltImage(a);
   const c = await StoredHost.start(undo, network, 'c', { flags: ['worker', ...joins], entry });
   const lostVolume = await addDataToLose(a);
   await turnOnFailover(a, c);

@@ -78,7 +78,7 @@ export const withoutVolatile = (key: string, value: unknown): unknown =>
 export const readImage = (service: string): string =>
   `skein service create -q --name ${service} --mode replicated-job --constraint node.hostname==a \\
     --mount type=bind,src=/bin/busybox,dst=/busybox,readonly \\
-    "$(skein image ls --format '{{.Reference}}')" /busybox grep -q kept /payload`;
+    "$(skein image ls --format '{{.Reference}}' | grep /note:)" /busybox grep -q kept /payload`;
 
 export function makeHome(undo: Undo): void {
   rmSync(HOME, { recursive: true, force: true });

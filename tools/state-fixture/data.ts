@@ -92,10 +92,9 @@ const deployFile = (a: StoredHost, stack: string, file: object): Promise<string>
     `echo '${JSON.stringify(file)}' | skein stack deploy --no-build --resolve-image never -c - ${stack}`,
   );
 
-/** A build is stored only if the cluster has another node. */
 export async function addBuiltImage(a: StoredHost): Promise<void> {
-  await a.sh(`tar -cf - staff | docker -H unix://${a.engine.socketPath} import - crumb:1`);
-  const web = { build: '.', image: 'crumb:1', deploy: { replicas: 0 } };
+  await a.sh(`tar -cf - staff | docker -H unix://${a.engine.socketPath} import - built-web`);
+  const web = { build: '.', deploy: { replicas: 0 } };
   await deployFile(a, 'built', { services: { web } });
   await expectStored(a, 'a built image');
 }
