@@ -78,6 +78,12 @@ const MEASURES: readonly Measure[] = [
     text: mebibytes,
   },
   { read: (lab) => lab.diskBytes(), margin: (peak) => 0.1 * peak + MIB, text: mebibytes },
+  // A file's content decides where it is split, so the number of its parts varies.
+  {
+    read: async (lab) => ({ 'parts of sent files': await lab.sentParts() }),
+    margin: (peak) => 0.15 * peak,
+    text: String,
+  },
   { read: (lab) => lab.counts(), margin: () => 2, text: String },
 ];
 

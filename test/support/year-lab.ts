@@ -11,6 +11,7 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
+import { SENT_LABEL } from '../../src/shared/client/deploy/versions.ts';
 import { shellQuote } from '../../src/shared/kit/shell-quote.ts';
 import { millisOf } from '../../src/shared/model/time.ts';
 import { socketsDirectory } from './container-sockets.ts';
@@ -189,12 +190,19 @@ export class YearLab {
     return sizes;
   }
 
-  /** Of the cluster's objects by kind, internal ones included, and of Docker's. */
+  /** The secrets that hold sent files. */
+  async sentParts(): Promise<number> {
+    const { secrets } = await this.#swarm.client.control.ListSecrets({});
+    return secrets.filter(({ spec }) => SENT_LABEL in spec.annotations.labels).length;
+  }
+
+  /** Of the cluster's objects by kind, with internal ones and without sent files, and of Docker's. */
   async counts(): Promise<Figures> {
     const { families } = await this.#swarm.client.metrics.GetMetrics({ of: 'manager' });
     const stored = families.find(({ name }) => name === 'skein_store_objects') ?? assert.fail();
     const counts: Record<string, number> = {};
     for (const { labelValues, value } of stored.samples) counts[`${labelValues[0]}s`] = value;
+    counts['secrets'] = (counts['secrets'] ?? assert.fail()) - (await this.sentParts());
     for (const kind of ['container', 'image', 'network', 'volume']) {
       const all = ['container', 'image'].includes(kind) ? ['--all'] : [];
       const ids = await this.#server.engine.docker(kind, 'ls', '--quiet', ...all);
