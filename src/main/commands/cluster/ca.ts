@@ -14,7 +14,7 @@ import { EXTERNAL_CA, externalCasOf } from '../../cli/flags/external-cas.ts';
 import { theCluster } from '../../../shared/client/lookup.ts';
 import { waitFlags } from '../../cli/service/flags.ts';
 import { timeoutMsOf } from '../../cli/rollout/wait.ts';
-import { Code, RpcError, unless } from '../../../shared/rpc/errors.ts';
+import { Code, retryingConflicts, RpcError, unless } from '../../../shared/rpc/errors.ts';
 import { pemFile } from '../../cli/keys/secret-file.ts';
 import { validTokensText } from '../../cli/present/tokens.ts';
 import { realEnv } from '../../env.ts';
@@ -75,7 +75,7 @@ export class ClusterCaCommand extends ClientCommand {
     };
     await withCluster(flags.socket, async ({ control, tokens }) => {
       if (flags.rotate) {
-        await begin(control, given);
+        await retryingConflicts(() => begin(control, given));
         if (!flags.detach) await this.#untilRotated(control, timeoutMs, flags.quiet);
         const listed = await unless(Code.UNIMPLEMENTED, tokens.ListTokens({}));
         this.terminal.err(validTokensText(listed?.tokens ?? [], realEnv.nowMs()));
