@@ -142,7 +142,10 @@ export class TokenGate {
     return this.#options.store.view((view) => {
       if (typeof credential === 'string') return tokenOf(view, credential);
       const token = tokenNamed(view, credential.name);
-      return token?.id === credential.id ? token : undefined;
+      // A socket's credential also has the addresses that its stack had when it was opened.
+      return token?.id === credential.id
+        ? { ...credential, hasExpired: token.hasExpired }
+        : undefined;
     });
   }
 
