@@ -120,6 +120,7 @@ describe('restore', () => {
     assert.deepEqual(await channel.service('Backups').Resume({}), {
       targets: [],
       resumedHeartbeats: true,
+      hadUnknownBackups: false,
     });
     await until('a heartbeat arrives', WAIT_MS, () =>
       monitor.received.some(({ body }) => body.includes('"heartbeat"')),
