@@ -138,7 +138,9 @@ export const stillTrue = (lists: readonly ProblemList[], reportedCodes: readonly
     lists.map((list) => ({
       ...list,
       problems: list.problems.filter(
-        ({ code, isPast }) => !LOSS.test(code) && !(isCrash(code) && isPast === true),
+        // A power cut can damage a task's log file. That loss is listed briefly, and must not be sent.
+        ({ code, isPast }) =>
+          !LOSS.test(code) && code !== 'log-store' && !(isCrash(code) && isPast === true),
       ),
     })),
     reportedCodes,
