@@ -72,7 +72,11 @@ async function useRestoredVolumeAndPeer(host: StoredHost): Promise<void> {
   const { name } =
     Object.values(await host.volumes()).find((each) => each?.stack === 'early') ?? assert.fail();
   await host.sh('skein stack rm early');
-  await host.sh('skein stack rm --volumes --yes early');
+  // The fixture has only one of its cluster's hosts.
+  await assert.rejects(
+    host.sh('skein stack rm --volumes --yes early'),
+    /this is left:\n +any volumes on node b: the node is down/,
+  );
   assert.doesNotMatch(await host.sh('skein volume ls -q'), new RegExp(name));
   assert.match(
     await host.sh('skein backup restore --yes --target vault early 2>&1'),
