@@ -299,7 +299,7 @@ describe('captures', { skip: whyNoCopies(), concurrency: true }, () => {
     fillDisk();
     const mirror = engine.pathOf('data.skein-capture-rec');
     await until('the mirror is deleted', WAIT_MS, () => !existsSync(join(mirror, 'big')));
-    await assert.rejects(copy(), /its local mirror does not fit: .* docker image prune --all/);
+    await assert.rejects(copy(), /its local mirror does not fit: .*"docker image prune --all"/);
     assert.deepEqual([mirrorBytes(), readdirSync(mirror)], [0, []]);
 
     shell(path, 'rm more');
