@@ -27,7 +27,7 @@ export async function heldCopies(root: string): Promise<HeldCopy[]> {
           stamp,
         });
     } catch (error) {
-      // Any job that would change this directory reports the error. The others must go on.
+      // Any job that would change this directory reports the error. The other directories are still reported.
       if (!isFileError(error)) throw error;
     }
   }
