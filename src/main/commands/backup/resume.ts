@@ -8,7 +8,7 @@ export class BackupResumeCommand extends ClientCommand {
     'Make this cluster the only writer of its backups, and resume its heartbeats';
   static override description =
     'After "skein cluster restore" the targets are read-only, so that a copy of a cluster cannot add to or ' +
-    'delete the backups of the original. This command makes them read-only for the original instead, unless that runs version 0.4 or older. ' +
+    'delete the backups of the original. This command makes them read-only for the original instead. ' +
     'Missed backups start at once. To give the targets back, run it on the original. ' +
     'A restored cluster also sends no heartbeats until this command has run, even if it has no target. ' +
     'The command also ends the problem unknown-backup: the backups that the cluster has no record of starting stay, and are restored only with --id.';
