@@ -4,9 +4,9 @@
  * in which `...` matches any text and the width of table columns is ignored.
  */
 import assert from 'node:assert/strict';
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { dirname, join } from 'node:path';
+import { join } from 'node:path';
 import { test } from 'node:test';
 import { DockerEngine, whyNoEngine } from '../support/dockerd.ts';
 import { imagesDirectory, whyNoImages } from '../support/images.ts';
@@ -41,7 +41,7 @@ function patternOf(expected: string): RegExp {
 const whyNoCurl = missingCommands('curl').length > 0 ? 'curl is not installed' : undefined;
 const skip = whyNoEngine() ?? whyNoImages() ?? whyNoCurl ?? false;
 
-test("the tutorial's commands print what it shows", { skip, timeout: 600_000 }, async () => {
+test("the tutorial's commands print what it shows", { skip, timeout: 600_000 }, async (t) => {
   const steps = stepsOf(readFileSync(join(ROOT, 'docs/tutorial.md'), 'utf8'));
   assert.ok(steps.some(({ expected }) => expected !== undefined));
 
@@ -52,7 +52,9 @@ test("the tutorial's commands print what it shows", { skip, timeout: 600_000 }, 
   // Without a default route, nothing reaches a registry.
   run('ip', '-n', namespace.name, 'route', 'del', 'default');
   const [home, engineDirectory] = [join(directory, 'home'), join(directory, 'engine')];
-  for (const path of [home, engineDirectory]) mkdirSync(path);
+  const programs = join(directory, 'bin');
+  for (const path of [home, engineDirectory, programs]) mkdirSync(path);
+  symlinkSync(SKEIN, join(programs, 'skein'));
   const engine = await DockerEngine.start({
     directory: engineDirectory,
     undo,
@@ -75,13 +77,14 @@ test("the tutorial's commands print what it shows", { skip, timeout: 600_000 }, 
     home,
     ...inNamespace,
     'env',
-    `PATH=${dirname(SKEIN)}:${process.env['PATH']}`,
+    `PATH=${programs}:${process.env['PATH']}`,
     `SKEIN_SOCKET=${join(home, 'not-exported-yet.sock')}`,
     'no_proxy=localhost',
     'bash',
     '-ec',
     script,
   );
+  t.diagnostic(`Standard output:\n${stdout}\nStandard error:\n${stderr}`);
   const outputs = stdout.split(`${END_OF_STEP}\n`);
   assert.equal(code, 0, `${steps[outputs.length - 1]?.commands}\n${outputs.at(-1)}\n${stderr}`);
   for (const [index, { commands, expected }] of steps.entries()) {
