@@ -12,6 +12,7 @@ import { missingCommands } from '../support/run.ts';
 import { Undo } from '../support/undo.ts';
 
 const COMMIT = 'git add -A; git -c user.name=Ana -c user.email=ana@example.com commit -qm Change';
+const CHANGE = `echo '// A change' >> server.js; ${COMMIT}`;
 const BREAK = `sed -i "1i throw new Error('broken');" server.js`;
 const VISIT = 'curl -sS https://shop.example.com';
 /** A line for server.js, with which a damaged file keeps the application from starting. */
@@ -62,7 +63,8 @@ async function firstDeploy(reader: Reader): Promise<void> {
   await reader.type(BREAK);
   await reader.inline('skein deploy', { code: 5, prints: /Error: broken/ });
   await reader.type(VISIT, { prints: /version 1/ });
-  await reader.type('sed -i 1d server.js');
+  await reader.type(`sed -i '1c ${READS_INDEX}' server.js`);
+  await reader.inline('skein deploy');
 }
 
 async function database(reader: Reader): Promise<void> {
@@ -80,7 +82,6 @@ async function database(reader: Reader): Promise<void> {
 }
 
 async function uploads(reader: Reader): Promise<void> {
-  await reader.type(`sed -i '1i ${READS_INDEX}' server.js`);
   await reader.run('stack deploy');
   await reader.type("skein exec web -- sh -c 'echo green > /app/uploads/tea.txt'");
   await reader.run('backup create', { prints: /shop_uploads[^]*one instant/ });
@@ -96,8 +97,10 @@ async function ci(reader: Reader): Promise<void> {
   await reader.type(
     String.raw`printf 'Host %s\nHostName 203.0.113.1\nIdentityFile ~/.ssh/%s\n' ci-staging{,} ci-production{,} > ~/.ssh/config`,
   );
+  await reader.type(CHANGE);
   await reader.run('--atomic', JOBS.staging);
   await reader.run('skein run', { ...JOBS.staging, prints: /version 2/ });
+  await reader.run('backup create', { ...JOBS.production, prints: /one instant/ });
   await reader.run('--atomic', JOBS.production);
   await reader.run('stack history', { prints: /ci-production/ });
 }
@@ -117,7 +120,7 @@ async function staging(reader: Reader): Promise<void> {
 async function push(reader: Reader): Promise<void> {
   const [first, second] = stepsToRun('ci').filter(({ text }) => text.includes('--atomic'));
   assert.ok(first !== undefined && second !== undefined);
-  await reader.type(`echo '// A change' >> server.js; ${COMMIT}`);
+  await reader.type(CHANGE);
   await reader.type(`${first.text} -c compose.yaml -c staging.yaml`, JOBS.staging);
   await reader.type(second.text, JOBS.production);
 }

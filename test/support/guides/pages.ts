@@ -17,7 +17,10 @@ const SWARM = 'starts from a Docker swarm; see test/e2e/takeover.test.ts';
 /** For each guide, the beginnings of the commands that are not run, and the reasons. */
 const NOT_RUN: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   'first-deploy': { 'curl --cacert': 'an alternative to the route that the later guides use' },
-  ci: { 'skein stack deploy --context': TWO_CLUSTERS },
+  ci: {
+    'gh workflow run': 'needs an account at GitHub',
+    'skein stack deploy --context': TWO_CLUSTERS,
+  },
   variables: {
     'age-keygen': SOPS,
     "echo 'creation_rules": SOPS,
