@@ -95,8 +95,8 @@ export class Apply {
     );
     if (restore !== undefined) {
       this.#terminal.err(
-        "Warning: the restored cluster runs the original's services and sends its alerts. A test's heartbeats can hide " +
-          `an outage of production; stop them with "skein alert rm NAME --context ${name}"\n`,
+        "Warning: the restored cluster runs the original's services and sends its alerts. " +
+          `It sends no heartbeats until you run "skein backup resume --context ${name}"\n`,
       );
     }
     if (this.#flags['dry-run']) return this.#terminal.out(changesText(items));
