@@ -360,7 +360,7 @@ services:
     problemLines(notes).map((line) => line.replace('/etc/skein/demo.yaml:', '')),
     [
       '5:71: $TOKEN is not interpolated; use ${TOKEN} for the variable',
-      '9:22: variables in this config are not interpolated: "${server.port}" is not a variable; use ${NAME}, or $${server.port} for the literal text',
+      '9:22: variables in this config are not interpolated: "${" does not begin a valid variable; use ${NAME}, or $${ for the literal text',
     ],
   );
   const [web, shell, both] = services.map(containerOf);

@@ -65,11 +65,28 @@ test('what is wrong is told with its line, and the other lines are read', () => 
   assert.deepEqual(
     problems.map((problem) => `${problem.file}:${problem.line}: ${problem.text}`),
     [
-      'x.env:4: "two words" is not an environment variable; use NAME=VALUE',
+      'x.env:4: this line is not an environment variable; use NAME=VALUE',
       'x.env:5: B: missing closing quote',
       'x.env:6: C: unexpected text after the closing quote; quote the whole value',
-      'x.env:7: "${a.b}" is not a variable; use ${NAME}, or $${a.b} for the literal text',
-      'x.env:9: "=x" is not an environment variable; use NAME=VALUE',
+      'x.env:7: "${" does not begin a valid variable; use ${NAME}, or $${ for the literal text',
+      'x.env:9: this line is not an environment variable; use NAME=VALUE',
     ],
   );
+});
+
+test('an error quotes no part of a value', () => {
+  const values = ['a${hunter2', 'a${hunter2!}', '${A:+${hunter2!}}'];
+  for (const line of [
+    'PASSWORD hunter2',
+    '=hunter2',
+    'PASSWORD="hunter2',
+    'PASSWORD="a"hunter2',
+    ...values.flatMap((value) => [`PASSWORD=${value}`, `PASSWORD="${value}"`]),
+  ]) {
+    const problems: Problem[] = [];
+    const variables = () => ({ valueOf: () => 'set', missing: () => '', hasShortForm: true });
+    variablesOf(line, variables, { file: 'x.env', problems });
+    assert.equal(problems.length, 1, line);
+    assert.doesNotMatch(JSON.stringify(problems), /hunter2/, line);
+  }
 });

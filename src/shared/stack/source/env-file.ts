@@ -110,10 +110,9 @@ function settingAt(text: string, variables: Variables): Setting | undefined {
     return { name, value: variables.valueOf(name), length: prefix + all.length };
   }
   const match = NAMES.map((pattern) => pattern.exec(rest)).find((found) => found !== null);
-  if (match === undefined) {
-    const line = text.split('\n', 1)[0] ?? '';
-    throw new SyntaxProblem(`"${line}" is not an environment variable; use NAME=VALUE`);
-  }
+  // The line may hold a password.
+  if (match === undefined)
+    throw new SyntaxProblem('this line is not an environment variable; use NAME=VALUE');
   const [all, name = ''] = match;
   const { value, length } = valueAt(rest.slice(all.length), name, variables);
   return { name, value, length: prefix + all.length + length };

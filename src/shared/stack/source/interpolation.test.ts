@@ -36,8 +36,8 @@ test("variables as in Compose's files", () => {
   for (const [text, problem] of [
     ['${NO:?set it in $A}', 'the variable NO is required: set it in one'],
     ['${EMPTY:?}', 'the variable EMPTY is required'],
-    ['${a.b}', '"${a.b}" is not a variable; use ${NAME}, or $${a.b} for the literal text'],
-    ['a ${A', '"${A" has no closing brace; use $${A for the literal text'],
+    ['${a.b}', '"${" does not begin a valid variable; use ${NAME}, or $${ for the literal text'],
+    ['a ${A', '"${" has no closing brace; use $${ for the literal text'],
   ] as const) {
     assert.throws(() => interpolated(text, compose), { message: problem }, text);
   }

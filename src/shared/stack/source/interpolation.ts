@@ -51,8 +51,10 @@ export function interpolated(text: string, variables: Variables): string {
   }
 }
 
-const notVariable = (text: string): SyntaxProblem =>
-  new SyntaxProblem(`"${text}" is not a variable; use \${NAME}, or $${text} for the literal text`);
+/** These do not quote the text, which may be part of a password. */
+const NOT_VARIABLE =
+  '"${" does not begin a valid variable; use ${NAME}, or $${ for the literal text';
+const NOT_CLOSED = '"${" has no closing brace; use $${ for the literal text';
 
 const DEPTH_MAX = 50;
 
@@ -75,15 +77,14 @@ function closingBrace(text: string, start: number): number {
   }
   const last = text.lastIndexOf('}');
   if (last > start) return last;
-  const rest = text.slice(start);
-  throw new SyntaxProblem(`"${rest}" has no closing brace; use $${rest} for the literal text`);
+  throw new SyntaxProblem(NOT_CLOSED);
 }
 
 /** `NAME`, or with what follows when it is not set (`-`, `?`), is set (`+`) or, with a colon, is empty. */
 function valueOf(inside: string, variables: Variables): string {
   const match = /^(?<name>[A-Za-z_]\w*)(?:(?<colon>:?)(?<sign>[-?+])(?<other>[^]*))?$/.exec(inside);
   const { name = '', colon, sign, other = '' } = match?.groups ?? {};
-  if (match === null) throw notVariable(`\${${inside}}`);
+  if (match === null) throw new SyntaxProblem(NOT_VARIABLE);
   const value = variables.valueOf(name);
   // An empty value, or the default itself, is not missed later.
   if (value && (sign !== '-' || value !== other)) variables.onUse?.(name);
