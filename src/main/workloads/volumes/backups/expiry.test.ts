@@ -9,7 +9,7 @@ import { expiredPoints } from './expiry.ts';
 const MONDAY = Date.UTC(2030, 0, 7);
 
 /**
- * One point a day. After a volume's letter, `-` is a missing backup, `?` an incomplete one and `0` an empty one. `@2` is the release.
+ * One point a day. After a volume's letter, `-` is a missing backup, `?` an incomplete one and `0` an empty one. `@2` is the release, and `@2!` an unfinished one.
  * `ci:` marks a deployer's point, and `migrate` is a day with a release that ran a job, and no point.
  */
 function kept(keep: Partial<VolumeRetention>, ...days: string[]): number[] {
@@ -17,6 +17,8 @@ function kept(keep: Partial<VolumeRetention>, ...days: string[]): number[] {
     if (text === 'migrate') return [];
     const isOfDeployer = text.startsWith('ci: ');
     const [volumes = '', release = '0'] = text.replace('ci: ', '').split(' @');
+    const number = Number.parseInt(release, 10);
+    const ofRelease = release.endsWith('!') ? { unfinishedRelease: number } : { release: number };
     const words = volumes.split(' ');
     const time = timestampOf(MONDAY + day * 86_400_000);
     const parts = words.map((word) => ({ recordId: word.charAt(0) }));
@@ -29,7 +31,7 @@ function kept(keep: Partial<VolumeRetention>, ...days: string[]): number[] {
           createdAt: time,
           isEmpty: word.endsWith('0'),
           isIncomplete: word.endsWith('?'),
-          point: { parts, release: Number(release), earliest: time, latest: time, isOfDeployer },
+          point: { parts, ...ofRelease, earliest: time, latest: time, isOfDeployer },
         }),
       );
   });
@@ -73,6 +75,12 @@ test('[BAK38] the last complete point of the previous release stays', () => {
     kept({ last: 1 }, 'a b @1', 'a b @2', 'a b @2', 'a b- @2', 'a b @3', 'a b @3'),
     [2, 5],
   );
+});
+
+test('[BAK38] so does a later point of an earlier release that was unfinished', () => {
+  assert.deepEqual(kept({ last: 1 }, 'a @1', 'a @2!', 'a @2!', 'a @3!', 'a @3'), [0, 2, 4]);
+  assert.deepEqual(kept({ last: 1 }, 'a @1', 'a @2!', 'a @2', 'a @3'), [2, 3]);
+  assert.deepEqual(kept({ last: 1 }, 'a @1', 'a @2!', 'a @2!'), [0, 2]);
 });
 
 const flood = (text: string): string[] => Array.from({ length: 20 }, () => `ci: ${text}`);

@@ -27,11 +27,20 @@ function keptBy(keep: VolumeRetention, points: readonly RestorePoint[]): readonl
   ];
 }
 
-/** The way back from a bad migration, which the next backup of the same day would otherwise displace. */
-function lastOfPreviousRelease(points: readonly RestorePoint[]): RestorePoint | undefined {
-  const newest = points.at(-1);
-  const current = Math.max(newest?.release ?? 0, newest?.unfinishedRelease ?? 0);
-  return points.findLast(({ release }) => release > 0 && release < current);
+const lastBegunRelease = ({ release = 0, unfinishedRelease = 0 } = {}): number =>
+  Math.max(release, unfinishedRelease);
+
+/**
+ * The ways back from a bad migration, which the next backup of the same day would otherwise displace. The stack may
+ * have run on the data of an unfinished release, but that data may also have only a part of its migrations.
+ */
+function lastOfPreviousRelease(points: readonly RestorePoint[]): (RestorePoint | undefined)[] {
+  const current = lastBegunRelease(points.at(-1));
+  const isEarlier = (release: number): boolean => release > 0 && release < current;
+  return [
+    points.findLast(({ release }) => isEarlier(release)),
+    points.findLast((point) => isEarlier(lastBegunRelease(point))),
+  ];
 }
 
 const volumesOf = ({ backups, missing }: RestorePoint): ReadonlySet<string> =>
@@ -75,7 +84,7 @@ function expiredAmong(
     // Each kind is counted by itself, so that a lesser point displaces no better one.
     for (const point of [usable, complete, shared].flatMap((kind) => keptBy(keep, kind)))
       kept.add(point);
-    for (const kind of [complete, shared]) kept.add(lastOfPreviousRelease(kind));
+    for (const point of [complete, shared].flatMap(lastOfPreviousRelease)) kept.add(point);
   }
   return points.filter((point) => !kept.has(point));
 }
