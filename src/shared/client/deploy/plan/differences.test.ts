@@ -45,3 +45,24 @@ test('a plan says in words that a service begins or ceases to wait for a job', (
   assert.deepEqual(differencesOf(waiting, free), ['do not wait for job migrate']);
   assert.deepEqual(differencesOf(free, waiting), ['wait for job migrate']);
 });
+
+function withSetting(text: string): ServiceSpec {
+  const [key = '', value = ''] = text.split(/=(.*)/s);
+  const labels = { [key]: value };
+  return ServiceSpec.create({
+    annotations: { labels },
+    task: { runtime: { case: 'container', value: { env: [text], labels } } },
+  });
+}
+
+test('[VAL1] a plan hides a value that was written after a colon', () => {
+  const other = withSetting('A=1');
+  for (const value of ['hunter2', 'hunter2=', 'hunter2==', 'db://u:hunter2@db/app?ssl=true']) {
+    const spec = withSetting(`KEY:${value}`);
+    for (const lines of [differencesOf(other, spec), differencesOf(spec, other)]) {
+      assert.equal(lines.filter((line) => line.includes('KEY:...')).length, 2, lines.join());
+      assert.doesNotMatch(lines.join(), /hunter2/);
+    }
+  }
+  assert.ok(differencesOf(other, withSetting('Log:Level=info')).includes('env: add Log:Level'));
+});

@@ -126,12 +126,19 @@ function* differences(
     yield* differences(path, {}, withoutDefaults(after), hides);
   else if (after === null && hasSettings(before))
     yield* differences(path, withoutDefaults(before), {}, hides);
-  else if (hides && isPassedOn(name)) yield `${words ?? name}: ${verbOf(before, after)}`;
+  else if (hides && isPassedOn(name))
+    yield `${words ?? shownName(name, after ?? before)}: ${verbOf(before, after)}`;
   else if (hides && name.startsWith(`labels.${ROUTE_LABEL_PREFIX}`))
     yield routeChange(name, before, after);
   else if (words !== undefined) yield `${words}: ${lineOf(before)} -> ${lineOf(after)}`;
   else if (isList(before) && isList(after)) yield* itemsBetween(name, before, after, hides);
   else yield changeText(name, before, after);
+}
+
+/** In `- KEY:${VALUE}`, the value is part of the name, up to its first `=`. A name such as `Log:Level` is shown whole. */
+function shownName(name: string, value: Json | undefined): string {
+  const isSetting = /^[\w.:-]+$/.test(name) && typeof value === 'string' && /[^=]/.test(value);
+  return isSetting ? name : name.replace(/:.+/s, ':...');
 }
 
 function verbOf(before: Json, after: Json): string {
@@ -188,10 +195,12 @@ function* variablesBetween(before: Json, after: Json): Generator<string, void> {
   const [old, now] = [variablesOf(before), variablesOf(after)];
   for (const [name, value] of now) {
     if (old.has(name) && old.get(name) === value) continue;
-    if (value === undefined) yield `env: ${old.has(name) ? 'remove' : 'unset'} ${name}`;
-    else yield `env: ${old.get(name) === undefined ? 'add' : 'change'} ${name}`;
+    const text = shownName(name, value);
+    if (value === undefined) yield `env: ${old.has(name) ? 'remove' : 'unset'} ${text}`;
+    else yield `env: ${old.get(name) === undefined ? 'add' : 'change'} ${text}`;
   }
-  for (const name of old.keys()) if (!now.has(name)) yield `env: remove ${name}`;
+  for (const [name, value] of old)
+    if (!now.has(name)) yield `env: remove ${shownName(name, value)}`;
 }
 
 const variablesOf = (env: Json): ReadonlyMap<string, string | undefined> =>
