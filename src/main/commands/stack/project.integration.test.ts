@@ -1,6 +1,7 @@
 /** Commands in a project's directory. */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
+import { open } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { longTest } from '../../../../test/support/long.ts';
@@ -62,6 +63,20 @@ longTest('deploy and rollback work without the word stack', async (t) => {
   }
   await run('rollback');
   assert.equal(running('blog_db'), 'db:1');
+});
+
+test('a deploy warns if the path of a file descriptor has named the stack', async (t) => {
+  const { run, write } = await enter(t);
+  const warns = async (text: string, ...argv: string[]): Promise<boolean> => {
+    await write('piped.yaml', text);
+    await using file = await open('piped.yaml');
+    const { stderr } = await run('stack:deploy', [...DEPLOY, '-c', `/dev/fd/${file.fd}`, ...argv]);
+    return stderr.includes('the stack is named "fd"');
+  };
+  const unnamed = 'services: { db: { image: db } }';
+  assert.equal(await warns(unnamed), true);
+  assert.equal(await warns(unnamed, 'fd'), false);
+  assert.equal(await warns(`name: fd\n${unnamed}`), false);
 });
 
 test('stack rm names the volumes that stay', async (t) => {

@@ -69,7 +69,7 @@ export function loadComposeFiles(
   const outside = new Outside(path, around, problems, notes);
   const files = new Files(outside, problems);
   const parsed = sources.flatMap((source) => files.parse(source));
-  const stack = options.name ?? projectName(parsed, path, outside);
+  const stack = options.name ?? projectName(parsed, path, outside, notes);
   const variables: Lookup = (name) =>
     name === PROJECT_NAME ? outside.valueOf(name) || stack : outside.valueOf(name);
   const project = new Project({ outside, files, problems, keepsVariables });
