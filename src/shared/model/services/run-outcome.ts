@@ -86,5 +86,5 @@ export function runOutcome(
 }
 
 /** Whether the restart policy limits the attempts of a task that fails. */
-export const givesUp = ({ task: { restart } }: ServiceSpec): boolean =>
+export const givesUp = ({ task: { restart } }: Pick<ServiceSpec, 'task'>): boolean =>
   restart?.condition === RestartPolicyRestartCondition.NONE || (restart?.maxAttempts ?? 0) > 0;

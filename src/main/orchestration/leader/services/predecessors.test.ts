@@ -246,10 +246,14 @@ test('[SVC118] the default rollback adds no run to a service that has failed per
     [{ condition: NONE }, 'crash 100', 2],
     [{ condition: NONE }, 'crash 200', 2],
     [{ condition: ON_FAILURE, maxAttempts: 1 }, 'crash 100', 4],
+    [{ condition: ON_FAILURE, maxAttempts: 1 }, 'crash 200', 4],
+    [{ condition: ON_FAILURE, maxAttempts: 5 }, 'crash 200', 12],
   ] as const) {
     const fleet = new Fleet();
     await deploy(fleet, 'crash 100', { task: { restart } });
+    await fleet.pass(20_000);
     await deploy(fleet, image, { task: { restart, forceUpdate: 1 } });
+    await fleet.pass(20_000);
     const { created, service } = fleet;
     assert.deepEqual([created, service?.updateStatus?.state], [runs, PAUSED], fleet.print());
   }
