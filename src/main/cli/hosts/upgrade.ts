@@ -233,3 +233,14 @@ export class Upgrade {
     ]);
   }
 }
+
+/** @param versions the new one of each node that was restarted */
+export function resultText(
+  versions: readonly string[],
+  { allowsDowngrade }: { readonly allowsDowngrade: boolean },
+): string {
+  if (versions.length === 0) return 'No node needed a restart.';
+  const count = versions.length === 1 ? '1 node' : `${versions.length} nodes`;
+  const verb = allowsDowngrade ? 'Switched' : 'Upgraded';
+  return `${verb} ${count} to ${[...new Set(versions)].join(', ')}.`;
+}

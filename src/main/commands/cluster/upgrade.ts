@@ -9,7 +9,7 @@ import { withCluster } from '../../cli/connection.ts';
 import { hostFlag, Locator } from '../../cli/hosts/locate.ts';
 import { isCurrent, planText, planUpgrade } from '../../cli/hosts/upgrade-plan.ts';
 import { backUpState } from '../../cli/hosts/upgrade-backup.ts';
-import { Upgrade } from '../../cli/hosts/upgrade.ts';
+import { resultText, Upgrade } from '../../cli/hosts/upgrade.ts';
 import { newPassphraseOf, passphraseFlag } from '../../cli/keys/passphrase.ts';
 import { recordHosts } from '../../cli/remote/context-hosts.ts';
 import { timeoutMsOf } from '../../cli/rollout/wait.ts';
@@ -99,11 +99,7 @@ export class ClusterUpgradeCommand extends ClientCommand {
         this.terminal.err(await recordAddress(host.address, 'keep'));
       const options = { timeoutMs, allowsDowngrade: flags['allow-downgrade'], report };
       const upgraded = await new Upgrade(cluster, plan, options).run();
-      const versions = [...new Set(upgraded.values())].join(', ');
-      const count = upgraded.size === 1 ? '1 node' : `${upgraded.size} nodes`;
-      this.print(
-        upgraded.size === 0 ? 'No node needed a restart.' : `Upgraded ${count} to ${versions}.`,
-      );
+      this.print(resultText([...upgraded.values()], options));
       if (plan.skipped.length > 0) this.print(`Skipped: ${plan.skipped.map(nodeName).join(', ')}`);
     });
   }
