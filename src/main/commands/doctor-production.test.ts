@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Config } from '@oclif/core';
-import type { Plugin } from '../../shared/model/nodes/plugins.ts';
+import { type Plugin, RUNTIME_PLUGIN } from '../../shared/model/nodes/plugins.ts';
 import { timestampOf } from '../../shared/model/time.ts';
 import { PAUSE_EXCEEDED } from '../../shared/model/data/volume-moves.ts';
 import { shellWords } from '../../shared/spec/syntax/words.ts';
@@ -34,6 +34,7 @@ import { implement } from '../cluster/rpc/service.ts';
 import { backupStates, changeBackupState } from '../workloads/volumes/backup-state.ts';
 import { updatePolicy, volumeRecords } from '../workloads/volumes/stored.ts';
 import { COMMANDS } from './index.ts';
+import { runAnonymous } from './testing/anonymous-stack.ts';
 
 process.env['DOCKER_SERVICE_PREFER_OFFLINE_IMAGE'] = '1';
 const config = await Config.load(`${import.meta.dirname}/../../..`);
@@ -561,4 +562,20 @@ test('nothing is said to survive the loss of a host while a node is unreachable'
   const text = reportText(facts, findingsOf({ ...facts, problems }));
   assert.match(text, /Now:\n +outage +node a: b, c cannot reach TCP port 2377/);
   assert.doesNotMatch(text, /any one host dies/);
+});
+
+test("[ANON17] the report has an anonymous volume's title, and its commands and findings have the name", async () => {
+  await using cluster = await openCluster(3, [{ type: RUNTIME_PLUGIN, name: 'docker' }]);
+  const name = 'a'.repeat(64);
+  await (
+    await runAnonymous(cluster.store, 'shop_cache', 1n, 'a')
+  )(name);
+  await cluster.type(`skein volume update --copies 1 ${name}`);
+  const facts = await withCluster(cluster.path, readFacts);
+  const text = reportText(facts, findingsOf(facts));
+  assert.match(text, /volume shop_cache:\/data is lost/);
+  assert.doesNotMatch(text, /a{64}/);
+  const finding = await cluster.find('unprotected-volume');
+  for (const each of [finding.name, finding.text, finding.commands?.[0] ?? ''])
+    assert.ok(each.includes(name), each);
 });

@@ -26,6 +26,7 @@ import { realEnv } from '../env.ts';
 import { beginFailover } from '../workloads/volumes/moves/failover.ts';
 import { digestOf } from '../workloads/volumes/moves/start-checks.ts';
 import { settingsOf, volumeDiscards, volumeRecords } from '../workloads/volumes/stored.ts';
+import { nodeWithDocker, runAnonymous } from './testing/anonymous-stack.ts';
 import { fails, lines, run, socket, useCluster } from './testing/typed.ts';
 
 const UP = { nodeId: 'node1', hostname: 'm1' };
@@ -400,5 +401,53 @@ describe('commands for moves and copies', () => {
     ]);
     await run('node:drain', ['--leave-volumes', 'm1']);
     assert.equal(recordOf('stuck').staysDuringDrain, true);
+  });
+});
+
+describe('an anonymous volume', () => {
+  useCluster();
+
+  test('[ANON17] drains, moves and failovers show a title, and keep the name in commands', async () => {
+    const name = 'a'.repeat(64);
+    await socket.store.update((tx) => {
+      const node = tx.nodes.get(UP.nodeId) ?? assert.fail();
+      const { description } = nodeWithDocker('28');
+      tx.nodes.update({
+        ...node,
+        description: description && { ...description, hostname: UP.hostname },
+      });
+    });
+    await (
+      await runAnonymous(socket.store, 'shop_cache', 1n, UP.nodeId)
+    )(name);
+    const { id, value } =
+      socket.store.view((view) => volumeRecords.find(view, name))[0] ?? assert.fail();
+    const change = (init: Init<VolumeRecord>) =>
+      socket.store.update((tx) =>
+        volumeRecords.update(tx, id, VolumeRecord.create({ ...value, ...init })),
+      );
+    const check = async (
+      command: Parameters<typeof run>[0],
+      ...args: string[]
+    ): Promise<string> => {
+      const text = await run(command, args).then(({ stdout, stderr }) => stdout + stderr, String);
+      assert.match(text, /shop_cache:\/data/);
+      assert.doesNotMatch(text.replaceAll(/skein [^"\n]*/g, ''), /a{64}/);
+      return text;
+    };
+    assert.match(await check('volume:move', 'shop_cache:/data', 'm1'), /data of volume shop_cache/);
+    await change({ mode: VolumeMode.PINNED });
+    assert.match(await check('volume:move', name), /it has mode pinned/);
+    await change({ standbys: [{ ...COPY, place: DOWN }] });
+    assert.match(await check('volume:failover', '--yes', name), /skein volume move a{64} NODE/);
+    await change({ home: DOWN, standbys: [COPY] });
+    assert.match(
+      await check('volume:failover', '--dry-run', name),
+      /Everything written to shop_cache/,
+    );
+    const { stdout } = await run('volume:failover', ['--dry-run', '--format=json', name]);
+    assert.deepEqual(JSON.parse(stdout).volumes, [name]);
+    await change({});
+    await check('node:drain', '--detach', 'm1');
   });
 });

@@ -1,5 +1,6 @@
 /** Drains a node, and waits until its tasks and volumes have left and the replacements serve. */
 import { ANONYMOUS } from '../../../shared/model/data/node-data.ts';
+import { withAllTitles } from '../../../shared/model/data/volume-titles.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import { Code, unless } from '../../../shared/rpc/errors.ts';
 import { NodeSpecAvailability } from '../../../shared/wire/gen/specs.ts';
@@ -41,7 +42,11 @@ export async function checkDrain(
   nodeId: string,
   leaveVolumes = false,
 ): Promise<DrainCheck> {
-  const found = await checkChange(cluster, { drain: { nodeId, leaveVolumes } });
+  const volumes = await allVolumes(cluster);
+  const found = (await checkChange(cluster, { drain: { nodeId, leaveVolumes } })).map((each) => ({
+    ...each,
+    text: withAllTitles(each.text, volumes),
+  }));
   const { tasks } = await cluster.control.ListTasks({ filters: { nodeIds: [nodeId] } });
   const notes = warningsOf([...warningsAmong(found), ...unreplacedNotes(tasks)]);
   return {
@@ -80,7 +85,9 @@ export async function drain(
   await watch.until(() => isEmpty(cluster, nodeId, name));
   if (!force) await watch.services(volumes.filter((volume) => !hasStayed(volume, nodeId)));
   if (!force) terminal.err(await awaitReplacements(cluster, watch, new Replacements(tasks)));
-  const failures = volumes.filter((volume) => hasStayed(volume, nodeId)).map(failureOf);
+  const failures = volumes
+    .filter((volume) => hasStayed(volume, nodeId))
+    .map((volume) => new CommandError(withAllTitles(failureOf(volume), listed)));
   failures.push(...stranded.map((text) => new CommandError(text)));
   failures.push(
     ...(await drainRecords(cluster, nodeId, { terminal, quiet: options.quiet }, watch)),
@@ -122,7 +129,7 @@ function isPending(volume: NamedVolume, nodeId: string): boolean {
   return isDrained && outcome?.gaveUp !== true && staysDuringDrain !== true;
 }
 
-function failureOf({ name, hostname, status, record }: NamedVolume): CommandError {
+function failureOf({ name, hostname, status, record }: NamedVolume): string {
   const error = record?.outcome?.error ?? '';
   const cause =
     status === NamedVolumeStatus.NODE_DOWN
@@ -132,9 +139,9 @@ function failureOf({ name, hostname, status, record }: NamedVolume): CommandErro
     status === NamedVolumeStatus.NODE_DOWN && ANONYMOUS.test(name)
       ? 'It is anonymous, so its task may start without it'
       : 'Its tasks wait';
-  return new CommandError(
+  return (
     `cannot move volume ${name}: ${cause}. ${effect}. Fix that and drain the node again, or make ` +
-      `it active: skein node update --availability active ${hostname}`,
+    `it active: skein node update --availability active ${hostname}`
   );
 }
 

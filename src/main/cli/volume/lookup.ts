@@ -5,7 +5,7 @@ import type { Cluster } from '../../../shared/client/cluster.ts';
 import { requireFeature } from '../../../shared/client/features.ts';
 import { byAlphabet } from '../../../shared/kit/alphabet.ts';
 import { referenceOf } from '../../../shared/model/data/volume-reference.ts';
-import { volumeTitle } from '../../../shared/model/data/volume-titles.ts';
+import { volumeTitle, withAllTitles } from '../../../shared/model/data/volume-titles.ts';
 
 /** All volumes, sorted. @throws RpcError with the reason if the leader keeps no volume records */
 export async function listVolumes(cluster: Cluster): Promise<readonly NamedVolume[]> {
@@ -51,4 +51,17 @@ export async function findTrackedVolume(
     `cannot ${verb} volume ${volume.name}: the cluster does not track where its data is, because each ` +
       'node has its own or no task has used it yet',
   );
+}
+
+/** Shows anonymous volumes by their titles in the error of `work`, whether this process or the leader has written it. */
+export async function withTitledErrors<T>(
+  volumes: readonly NamedVolume[],
+  work: () => Promise<T>,
+): Promise<T> {
+  try {
+    return await work();
+  } catch (error) {
+    if (error instanceof Error) error.message = withAllTitles(error.message, volumes);
+    throw error;
+  }
 }

@@ -1,4 +1,4 @@
-/** Stack `shop`, whose services each run a task with an anonymous volume on node `manager`. */
+/** Stack `shop`, whose services each run a task with an anonymous volume, by default on node `manager`. */
 import { RUNTIME_PLUGIN } from '../../../shared/model/nodes/plugins.ts';
 import { ReportMountsRequest } from '../../../shared/wire/gen/mounts.ts';
 import { Node, Service, Task } from '../../../shared/wire/gen/objects.ts';
@@ -19,6 +19,7 @@ export async function runAnonymous(
   store: Store,
   name: string,
   replicas = 1n,
+  nodeId = 'manager',
 ): Promise<(volume: string) => Promise<unknown>> {
   const labels = { 'com.skein.defaults': 'compose', 'com.docker.stack.namespace': 'shop' };
   const annotations = { name, labels };
@@ -33,7 +34,7 @@ export async function runAnonymous(
         serviceId: name,
         serviceAnnotations: annotations,
         slot: 1,
-        nodeId: 'manager',
+        nodeId,
         spec: task,
         desiredState: TaskState.RUNNING,
         status: { state: TaskState.RUNNING },
@@ -45,7 +46,7 @@ export async function runAnonymous(
       { taskId: name, isWatched: true, writtenVolumes: [{ target: '/data', volume }] },
     ];
     return store.update((tx) =>
-      believeMounts(tx, 'manager', ReportMountsRequest.create({ tasks }), realEnv),
+      believeMounts(tx, nodeId, ReportMountsRequest.create({ tasks }), realEnv),
     );
   };
 }

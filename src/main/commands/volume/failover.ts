@@ -8,6 +8,7 @@ import {
   newerBackupSentences,
 } from '../../../shared/model/data/failover-mismatch.ts';
 import { referenceOf } from '../../../shared/model/data/volume-reference.ts';
+import { withAllTitles } from '../../../shared/model/data/volume-titles.ts';
 import type { VolumeRecord } from '../../../shared/wire/gen/volume_records.ts';
 import { millisOf } from '../../../shared/model/time.ts';
 import { undoWarning } from '../../../shared/model/data/volume-moves.ts';
@@ -22,7 +23,7 @@ import { confirm, yesFlag } from '../../cli/confirm.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { ageText } from '../../cli/present/age.ts';
 import { followOperation } from '../../cli/volume/follow.ts';
-import { findTrackedVolume, listVolumes } from '../../cli/volume/lookup.ts';
+import { findTrackedVolume, listVolumes, withTitledErrors } from '../../cli/volume/lookup.ts';
 import { isUnavailable } from '../../cli/volume/notes.ts';
 import { volumeWaitFlags } from '../../cli/volume/wait-flags.ts';
 import { timeoutMsOf } from '../../cli/rollout/wait.ts';
@@ -64,15 +65,18 @@ export class VolumeFailoverCommand extends ClientCommand {
       const nodeId =
         flags.to === undefined ? '' : (await findLiveNode(cluster.control, flags.to)).id;
       const request = { id: volume.id, nodeId };
-      const plan = await cluster.volumes.FailOver({ ...request, dryRun: true });
       const all = await listVolumes(cluster);
+      const titled = <T>(work: () => Promise<T>): Promise<T> => withTitledErrors(all, work);
+      const plan = await titled(() => cluster.volumes.FailOver({ ...request, dryRun: true }));
       const warnings = [...copyWarnings(volume, all, plan), ...mismatchWarnings(volume, all, plan)];
-      const loss = [lossText(volume, plan, Date.now()), ...warnings].join(' ');
+      const loss = withAllTitles([lossText(volume, plan, Date.now()), ...warnings].join(' '), all);
       const isJson = flags.format === 'json';
       if (flags['dry-run']) return this.print(isJson ? planJson(plan) : loss);
       if (flags.yes) this.terminal.err(`${loss}\n`);
       await confirm(flags, loss);
-      const begun = await cluster.volumes.FailOver({ ...request, dataAt: plan.dataAt });
+      const begun = await titled(() =>
+        cluster.volumes.FailOver({ ...request, dataAt: plan.dataAt }),
+      );
       if (!flags.detach) {
         const { operationId, uncopiedNames } = begun;
         const wait = {
@@ -80,11 +84,13 @@ export class VolumeFailoverCommand extends ClientCommand {
           quiet: flags.quiet,
           waitsForServices: uncopiedNames.length === 0,
         };
-        await followOperation(cluster, this.terminal, {
-          volumeId: volume.id,
-          operationId,
-          ...wait,
-        });
+        await titled(() =>
+          followOperation(cluster, this.terminal, {
+            volumeId: volume.id,
+            operationId,
+            ...wait,
+          }),
+        );
       }
       this.print(isJson ? planJson(begun) : args.volume);
     });

@@ -2,12 +2,13 @@
 import { Args, Flags } from '@oclif/core';
 import { requireFeature } from '../../../shared/client/features.ts';
 import { findLiveNode } from '../../../shared/client/lookup.ts';
+import { withAllTitles } from '../../../shared/model/data/volume-titles.ts';
 import { VolumeStorage } from '../../../shared/wire/gen/volume_records.ts';
 import { argument } from '../../cli/flags/arguments.ts';
 import { ClientCommand } from '../../cli/base-commands/client-command.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { followOperation } from '../../cli/volume/follow.ts';
-import { findTrackedVolume } from '../../cli/volume/lookup.ts';
+import { findTrackedVolume, listVolumes, withTitledErrors } from '../../cli/volume/lookup.ts';
 import { volumeWaitFlags } from '../../cli/volume/wait-flags.ts';
 import { timeoutMsOf } from '../../cli/rollout/wait.ts';
 import { warnOf } from '../../../shared/client/service-writes.ts';
@@ -59,26 +60,28 @@ export class VolumeMoveCommand extends ClientCommand {
         args.node === undefined ? '' : (await findLiveNode(cluster.control, args.node)).id;
       const staysOnNode = nodeId === '' ? pool !== undefined : nodeIds.includes(nodeId);
       if (!staysOnNode) await warnOf(cluster, { movedVolumeId: id }, warnOn(this.terminal));
-      const { operationId, names } = await cluster.volumes.Move({
-        id,
-        nodeId,
-        storage: storageOf(pool),
-      });
+      const all = await listVolumes(cluster);
+      const say = (text: string): void => this.terminal.err(withAllTitles(text, all));
+      const { operationId, names } = await withTitledErrors(all, () =>
+        cluster.volumes.Move({ id, nodeId, storage: storageOf(pool) }),
+      );
       const others = names.filter((each) => each !== name);
       if (operationId === '' && pool !== undefined)
-        this.terminal.err(`Volume ${name} is ${pool ? 'already' : 'not'} in a pool\n`);
+        say(`Volume ${name} is ${pool ? 'already' : 'not'} in a pool\n`);
       else if (operationId === '')
-        this.terminal.err(`Node ${args.node ?? ''} already has the data of volume ${name}\n`);
+        say(`Node ${args.node ?? ''} already has the data of volume ${name}\n`);
       else if (others.length > 0)
-        this.terminal.err(`Also moving ${others.join(', ')}, which must stay with it\n`);
+        say(`Also moving ${others.join(', ')}, which must stay with it\n`);
       if (operationId !== '' && !flags.detach)
-        await followOperation(cluster, this.terminal, {
-          volumeId: id,
-          operationId,
-          isPooled: pool,
-          timeoutMs,
-          quiet: flags.quiet,
-        });
+        await withTitledErrors(all, () =>
+          followOperation(cluster, this.terminal, {
+            volumeId: id,
+            operationId,
+            isPooled: pool,
+            timeoutMs,
+            quiet: flags.quiet,
+          }),
+        );
       this.print(args.volume);
     });
   }

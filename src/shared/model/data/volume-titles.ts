@@ -24,3 +24,9 @@ export const withTitles = (text: string, mounts: readonly AnonymousMount[]): str
   text.replaceAll(/(?<=(?:^|\s)volume )[\da-f]{64}(?!\.?[\w@-])/g, (name) =>
     titleAmong(name, mounts),
   );
+
+/** Rewrites every name outside quotes and commands, so it is only for a message that has no other text to paste. */
+export const withAllTitles = (text: string, volumes: readonly NamedVolume[]): string =>
+  text.replaceAll(/"[^"\n]*"|\bskein .*|(?<=^|\s)[\da-f]{64}(?!\.?[\w@-])/g, (match) =>
+    titleAmong(match, mountsInUse(volumes)),
+  );

@@ -1,5 +1,6 @@
 /** Collects the findings, and prints them by stack and host. */
 import { byAlphabet } from '../../../../shared/kit/alphabet.ts';
+import { withAllTitles } from '../../../../shared/model/data/volume-titles.ts';
 import { stackOf } from '../../../../shared/stack/labels.ts';
 import { singleLine } from '../../terminal/terminal-text.ts';
 import { ofClientAddresses } from './client-address.ts';
@@ -106,7 +107,8 @@ function section(title: string, findings: readonly Finding[], ifNone: string): r
   ];
 }
 
-export function reportText({ services }: Facts, findings: readonly Finding[]): string {
+export function reportText({ services, volumes }: Facts, found: readonly Finding[]): string {
+  const findings = found.map((each) => ({ ...each, text: withAllTitles(each.text, volumes) }));
   const { cluster = [], other = [] } = Object.groupBy(findings, ({ kind }) =>
     kind === 'cluster' ? kind : 'other',
   );
