@@ -25,7 +25,7 @@ import { FEATURE_NAMES } from '../../../src/shared/model/features.ts';
 import { RELEASES } from '../../../src/shared/model/services/releases.ts';
 import { millisOf } from '../../../src/shared/model/time.ts';
 import { Code, RpcError } from '../../../src/shared/rpc/errors.ts';
-import { containerOf } from '../../../src/shared/spec/edit.ts';
+import { containerOf, withTask } from '../../../src/shared/spec/edit.ts';
 import { readStack } from '../../../src/shared/stack/in-memory.ts';
 import type { ListBackupsResponse } from '../../../src/shared/wire/gen/backups.ts';
 import { ListRouteChecksResponse } from '../../../src/shared/wire/gen/edge.ts';
@@ -61,7 +61,9 @@ export function stackWith(services: object): DesiredStack {
   const text = JSON.stringify({ services, volumes: { data: {}, files: {} } });
   const stack = readStack({ name: STACK, files: { 'compose.yaml': text } });
   // The simulated engines have no network drivers.
-  const plain = stack.services.map((spec) => ({ ...spec, task: { ...spec.task, networks: [] } }));
+  const plain = stack.services.map((spec) =>
+    withTask(spec, { networks: spec.task.networks.filter(({ target }) => target === 'host') }),
+  );
   return { ...stack, networks: [], services: plain };
 }
 
