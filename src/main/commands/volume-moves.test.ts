@@ -404,6 +404,14 @@ describe('commands for moves and copies', () => {
   });
 });
 
+/** Returns the output or the error, which must show the anonymous volume by its title. */
+const titled = async (command: Parameters<typeof run>[0], ...args: string[]): Promise<string> => {
+  const text = await run(command, args).then(({ stdout, stderr }) => stdout + stderr, String);
+  assert.match(text, /shop_cache:\/data/);
+  assert.doesNotMatch(text.replaceAll(/skein [^"\n]*/g, ''), /a{64}/);
+  return text;
+};
+
 describe('an anonymous volume', () => {
   useCluster();
 
@@ -426,28 +434,22 @@ describe('an anonymous volume', () => {
       socket.store.update((tx) =>
         volumeRecords.update(tx, id, VolumeRecord.create({ ...value, ...init })),
       );
-    const check = async (
-      command: Parameters<typeof run>[0],
-      ...args: string[]
-    ): Promise<string> => {
-      const text = await run(command, args).then(({ stdout, stderr }) => stdout + stderr, String);
-      assert.match(text, /shop_cache:\/data/);
-      assert.doesNotMatch(text.replaceAll(/skein [^"\n]*/g, ''), /a{64}/);
-      return text;
-    };
-    assert.match(await check('volume:move', 'shop_cache:/data', 'm1'), /data of volume shop_cache/);
+    assert.match(
+      await titled('volume:move', 'shop_cache:/data', 'm1'),
+      /data of volume shop_cache/,
+    );
     await change({ mode: VolumeMode.PINNED });
-    assert.match(await check('volume:move', name), /it has mode pinned/);
+    assert.match(await titled('volume:move', name), /it has mode pinned/);
     await change({ standbys: [{ ...COPY, place: DOWN }] });
-    assert.match(await check('volume:failover', '--yes', name), /skein volume move a{64} NODE/);
+    assert.match(await titled('volume:failover', '--yes', name), /skein volume move a{64} NODE/);
     await change({ home: DOWN, standbys: [COPY] });
     assert.match(
-      await check('volume:failover', '--dry-run', name),
+      await titled('volume:failover', '--dry-run', name),
       /Everything written to shop_cache/,
     );
     const { stdout } = await run('volume:failover', ['--dry-run', '--format=json', name]);
     assert.deepEqual(JSON.parse(stdout).volumes, [name]);
     await change({});
-    await check('node:drain', '--detach', 'm1');
+    await titled('node:drain', '--detach', 'm1');
   });
 });

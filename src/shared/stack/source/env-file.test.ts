@@ -74,6 +74,8 @@ test('what is wrong is told with its line, and the other lines are read', () => 
   );
 });
 
+const allSet = () => ({ valueOf: () => 'set', missing: () => '', hasShortForm: true });
+
 test('an error quotes no part of a value', () => {
   const values = ['a${hunter2', 'a${hunter2!}', '${A:+${hunter2!}}'];
   for (const line of [
@@ -84,8 +86,7 @@ test('an error quotes no part of a value', () => {
     ...values.flatMap((value) => [`PASSWORD=${value}`, `PASSWORD="${value}"`]),
   ]) {
     const problems: Problem[] = [];
-    const variables = () => ({ valueOf: () => 'set', missing: () => '', hasShortForm: true });
-    variablesOf(line, variables, { file: 'x.env', problems });
+    variablesOf(line, allSet, { file: 'x.env', problems });
     assert.equal(problems.length, 1, line);
     assert.doesNotMatch(JSON.stringify(problems), /hunter2/, line);
   }
