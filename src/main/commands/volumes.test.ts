@@ -76,8 +76,7 @@ describe('volume commands', () => {
     ]);
     await fails('volume:reset', ['--yes', 'ls_data'], /does not track where its data is/);
     await fails('volume:rm', ['--yes', 'ls_data'], /mounted by service ls_db/);
-    for (const name of ['a/b', 'a'])
-      await fails('volume:update', ['--mode', 'follow', name], /is not a volume name/);
+    await fails('volume:update', ['--mode', 'follow', 'a/b'], /is not a volume name/);
     await fails('volume:update', ['--mode', 'follow', '{{.Nope'], /is not a valid template/);
     await run('volume:rm', ['ls_later']);
     await fails('volume:inspect', ['ls_later'], /volume "ls_later" not found/);

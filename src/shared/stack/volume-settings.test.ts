@@ -63,12 +63,6 @@ test('[VAPI13] a cluster file sets modes under volumes', () => {
   );
 });
 
-test("a key of one letter is valid, because a volume's name begins with its stack", () => {
-  const text =
-    'services: { db: { image: db, volumes: ["d:/d"] } }\nvolumes: { d: { x-skein: { mode: pinned } } }';
-  assert.match(readCompose([text], withFiles({})).volumes?.[0]?.name ?? '', /._d$/);
-});
-
 const protection = (keys: string) => compose(`{ x-skein: ${keys} }`).volumeProtections?.[0];
 
 test('[VAPI17] copies, max_pause and backup are read with their defaults, and change no service', () => {

@@ -59,9 +59,9 @@ function expandSource(source: string, owner: VolumeOwner): VolumeName {
 /** As Docker Engine checks it. The engine checks what a template expands to. */
 export function volumeNameProblem(name: string): string | undefined {
   if (name.length <= 255 && name.includes('{{')) return templateProblem(name);
-  return name.length <= 255 && /^[a-z0-9][\w.-]+$/i.test(name)
+  return name.length <= 255 && /^[a-z0-9][\w.-]*$/i.test(name)
     ? undefined
-    : `${JSON.stringify(name)} is not a volume name; use 2 to 255 letters, digits, "_", "." and "-"`;
+    : `${JSON.stringify(name)} is not a volume name; use up to 255 letters, digits, "_", "." and "-"`;
 }
 
 function templateProblem(source: string): string | undefined {
