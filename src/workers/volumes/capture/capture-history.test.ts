@@ -39,6 +39,14 @@ test('[VND15] copies report their rate without the first, and their median pause
   assert.deepEqual([durationMs(cost?.pause), cost?.dailyBytes], [300, 1_440_000]);
 });
 
+test('[VND15] two copies in quick succession are not extrapolated to a day', () => {
+  const { clock, history } = setUp();
+  history.add('rec', 'copy', { pausedMs: 100, bytes: 5000 });
+  clock.nowMs += 1000;
+  history.add('rec', 'copy', { pausedMs: 100, bytes: 1000 });
+  assert.equal(history.costOf('rec', 'copy')?.dailyBytes, 6000);
+});
+
 test('[VND15] backups are added up for a day, and then report their rate', () => {
   const { clock, history } = setUp();
   const daily = [0, 1, 23, 24, 168].map((hours) => {

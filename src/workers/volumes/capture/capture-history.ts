@@ -61,8 +61,8 @@ export class CaptureHistory {
   }
 
   /**
-   * Copies are regular, so their rate is known from the second on; the first has filled the mirror. Backups may be
-   * made on request, and are only added up until a day has passed.
+   * Captures are only added up until a day has passed, because those on request can be seconds apart. A few copies
+   * are enough for a rate, since most follow the schedule. The rate leaves out the first, which has filled the mirror.
    */
   costOf(recordId: string, purpose: Purpose): CaptureCost | undefined {
     const { samples = [] } = this.#volumes.get(recordId)?.[purpose] ?? {};
@@ -70,7 +70,7 @@ export class CaptureHistory {
     if (first === undefined || last === undefined) return undefined;
     const spanMs = last.atMs - first.atMs;
     if (purpose === 'copy' && spanMs === 0) return undefined;
-    const isRate = purpose === 'copy' || spanMs >= PERIOD_MS;
+    const isRate = (purpose === 'copy' && samples.length >= PAUSES) || spanMs >= PERIOD_MS;
     const pauses = samples
       .slice(-PAUSES)
       .map(({ pausedMs = 0 }) => pausedMs)
