@@ -140,9 +140,10 @@ export async function accessWarnings(
   const list = await sshManagers(cluster);
   if (list === undefined || nodes.length === 0) return '';
   const remaining = list.managers.filter(({ nodeId }) => nodes.every(({ id }) => id !== nodeId));
+  const live = remaining.filter(({ isDown }) => !isDown);
   const reminder =
-    isRetired && remaining.length < list.managers.length
-      ? `CI jobs, and contexts that were not used since the other managers joined, may know only this host. Give them ${addressesOf(remaining).join(',')}\n`
+    isRetired && remaining.length < list.managers.length && live.length > 0
+      ? `CI jobs, and contexts that were not used since the other managers joined, may know only this host. Give them ${addressesOf(live).join(',')}\n`
       : '';
   return lostKeysWarning(list, nodes) + reminder;
 }

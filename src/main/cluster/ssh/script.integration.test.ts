@@ -65,6 +65,13 @@ test('[SSH4] an account that only prints advice is quoted', async (t) => {
   await assert.rejects(runScript(address, 'true', OPTIONS), /: Log in as ubuntu$/);
 });
 
+test("a remote command's error is quoted without its own prefix", async (t) => {
+  const script = 'echo Error: the passphrase is wrong >&2; exit 1';
+  await assert.rejects(runScript(localSsh(t, {}).address, script, OPTIONS), (error: Error) =>
+    /^cannot test on \S+: the passphrase is wrong$/.test(error.message),
+  );
+});
+
 test('a connection is not shared with another key or agent', (t) => {
   const { address, directory } = localSsh(t, {});
   const { env } = process;

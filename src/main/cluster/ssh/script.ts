@@ -88,5 +88,6 @@ export async function runScript(
     throw failure(`log in as root, or as a user who may run sudo without a password (${ofSudo})`);
   }
   if (exit.code === 0) throw failure('this login may not run shell commands');
-  throw failure(...(errors.length > 0 ? errors : [`exit code ${exit.code}`]));
+  const causes = errors.map((line) => line.replace(/^Error: /, ''));
+  throw failure(...(causes.length > 0 ? causes : [`exit code ${exit.code}`]));
 }

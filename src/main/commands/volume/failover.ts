@@ -162,7 +162,7 @@ function lossText(
     ...(status === NamedVolumeStatus.NODE_DOWN
       ? [
           `If node ${hostname} is only cut off, its tasks keep writing until it reconnects; power it off first.`,
-          'When it returns, or you accept its refused disk, its data is set aside. "skein volume ls" then says if that is newer than the copy.',
+          'When it rejoins the cluster, its data is set aside. "skein volume ls" then says if that is newer than the copy.',
         ]
       : []),
     ...uncopiedNames.map(

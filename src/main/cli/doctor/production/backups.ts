@@ -102,7 +102,7 @@ export class VolumeBackups {
     const unproven = {
       code: 'unproven-backup',
       severity: 'risk',
-      text: `no drill has restored a backup of volume ${name}${proof ? ` for ${ageText(ageMs)}` : ''}`,
+      text: `no drill has checked a backup of volume ${name}${proof ? ` for ${ageText(ageMs)}` : ''}`,
     } as const;
     if (drill === undefined && this.#isProvenByStack()) yield { ...unproven, severity: 'note' };
     else if (this.#volume.usedBy.length === 0)
