@@ -21,7 +21,7 @@ import type { FenceFailure, NodeStorage, VolumeFence, VolumeRequest } from './vo
 export type ExecutorChoice = ExecutorSettings & {
   /** Tasks that the node does not run. */
   readonly refused?: readonly Refusable[];
-  /** The cluster has removed the node, so the files of its tasks' secrets and configs are deleted. */
+  /** The cluster has removed or refused the node, so no task runs, and the files of secrets and configs are deleted. */
   readonly isRemoved?: boolean;
 };
 

@@ -54,6 +54,7 @@ export async function run(start: ThreadStart<TaskThreadData>): Promise<void> {
       lane,
       index,
       threads: data.threads,
+      isRemoved: data.executor.isRemoved,
       beforeRemoval:
         data.asksBeforeRemoval === true ? (id) => node.call('beforeRemoval', id) : undefined,
       askToResume: (id) => node.call('resume', id),

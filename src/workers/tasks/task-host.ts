@@ -17,7 +17,7 @@ import {
 import { NO_STORAGE, type NodeStorage, type VolumeRequest } from '../../shared/lanes/volumes.ts';
 import { Config, Secret, Task } from '../../shared/wire/gen/objects.ts';
 import { PullImageRequest } from '../../shared/wire/gen/registries.ts';
-import { NodeDescription, TaskStatus } from '../../shared/wire/gen/types.ts';
+import { NodeDescription, TaskState, TaskStatus } from '../../shared/wire/gen/types.ts';
 import { accessHandler } from '../../shared/host/tasks/access-host.ts';
 import { RETRY_AFTER_MS, unresolved } from './core/decide.ts';
 import { DependencyStore } from './core/dependencies.ts';
@@ -45,6 +45,8 @@ export type TaskHostOptions = {
   /** This thread's index among the node's `threads` controller threads. */
   readonly index: number;
   readonly threads: number;
+  /** The cluster has removed or refused the node, so every task is shut down. */
+  readonly isRemoved?: boolean | undefined;
   readonly beforeRemoval?: RunnerHost['beforeRemoval'];
   readonly askToResume?: (taskId: string) => Promise<ResumeDecision>;
   readonly fences?: Fences | undefined;
@@ -187,7 +189,10 @@ export class TaskHost {
     }
   }
 
-  #assign(task: Task): void {
+  #assign(stored: Task): void {
+    // The agent stores the same, but it starts after this thread (TSK60).
+    const task =
+      this.#options.isRemoved === true ? { ...stored, desiredState: TaskState.SHUTDOWN } : stored;
     const runner = this.#runners.get(task.id);
     if (runner === undefined) {
       this.#adopt(task);

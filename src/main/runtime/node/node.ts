@@ -399,6 +399,7 @@ export class Node {
   /** On a removed or refused node, the new worker part has no listeners and no secrets, and only stops the tasks. */
   #replaceWorker(meanwhile?: () => Promise<void>): void {
     const replace = async (): Promise<void> => {
+      this.#worker?.reboot?.cancel();
       const mesh = this.#worker?.networking.mesh;
       if (mesh !== undefined) mesh.stopReason = 'leave';
       await this.#worker?.stop();

@@ -77,6 +77,7 @@ export type DockerOptions = {
   readonly askForSocket?: AskForSocket;
   /** Without it, the node cannot fetch the images of the cluster's store. */
   readonly askForImageEndpoint?: AskForImageEndpoint;
+  readonly isRemoved?: DockerParts['isRemoved'];
   readonly fences?: DockerParts['fences'];
   readonly onRunning?: DockerParts['onRunning'];
   readonly onMounts?: DockerParts['onMounts'];
@@ -121,6 +122,7 @@ export function dockerExecutor(
     keptFiles: options.keptDir === undefined ? undefined : new KeptFiles(options.keptDir),
     rebootedTaskIds: node.rebootedTaskIds,
     askForSocket: options.askForSocket,
+    isRemoved: options.isRemoved,
     fences: options.fences,
     onRunning: options.onRunning,
     onMounts: options.onMounts,

@@ -31,5 +31,7 @@ export type DockerParts = {
   readonly onRunning: ((taskId: string, container: RunningContainer) => void) | undefined;
   /** Called once a task's container has started, if it has anonymous volumes or writable bind mounts, and again when it has changed a kept file. */
   readonly onMounts: ((taskId: string, facts: MountFacts) => void) | undefined;
+  /** The cluster has removed or refused the node. */
+  readonly isRemoved?: boolean | undefined;
   readonly log: ExecutorLog;
 };
