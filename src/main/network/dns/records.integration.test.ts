@@ -20,7 +20,8 @@ import { until } from '../../../../test/support/until.ts';
 import { CreateDnsProviderRequest, type DnsProvider } from '../../../shared/wire/gen/dns.ts';
 import { NodeStatusState } from '../../../shared/wire/gen/types.ts';
 import { dnsProblems } from '../../status/problems/network/dns.ts';
-import { adoptHost, removeHost, removeProvider } from './service.ts';
+import { holdBackups } from '../../workloads/volumes/backups/hold.ts';
+import { adoptHost, removeHost, removeProvider, resumeProviders } from './service.ts';
 import { dnsProviders, holdProviders } from './stored.ts';
 
 const { DOWN, UNKNOWN } = NodeStatusState;
@@ -149,6 +150,23 @@ describe('address records', { skip: knotMissing(), concurrency: true }, () => {
     await bench.provide(knotProvider(knot));
     await bench.host(host, 'conflict');
     assert.deepEqual(await resolved(knot, host), [A, B]);
+  });
+
+  test('[DNS7] a provider that is added to a restored cluster changes no record until the resume', async () => {
+    const host = `new-provider.${ZONE}`;
+    using bench = await cluster(host);
+    // Another test may have left a wildcard.
+    const addresses = await resolved(knot, host);
+    await bench.store.update((tx) => holdBackups(tx, bench.context.env.newId()));
+    await bench.provide(knotProvider(knot));
+    const isHeld = () => bench.store.view((view) => dnsProviders.get(view, ZONE))?.provider.held;
+    assert.equal(isHeld(), true);
+    await bench.host(host, 'held');
+    assert.deepEqual(await resolved(knot, host), addresses);
+    await resumeProviders((await bench.dns.records()).term);
+    await bench.host(host, 'ok', [A, B]);
+    await bench.provide(knotProvider(knot));
+    assert.equal(isHeld(), false, 'a new credential needs no second resume');
   });
 
   test("[DNS3] a replaced cluster that returns leaves its successor's records, and says why", async () => {

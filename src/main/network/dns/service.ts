@@ -14,6 +14,7 @@ import type {
   RemoveDnsProviderResponse,
   ResumeDnsResponse,
 } from '../../../shared/wire/gen/dns.ts';
+import { areHeartbeatsHeld } from '../../workloads/volumes/backups/hold.ts';
 import type { DnsTerm } from './context.ts';
 import type { AddressRecords } from './controller.ts';
 import { valuesOf } from './providers/provider.ts';
@@ -73,7 +74,8 @@ export async function createProvider(
         Code.RESOURCE_EXHAUSTED,
         `cannot ${action}: the cluster has its limit of ${DNS_LIMITS.providers}; remove unused ones`,
       );
-    const provider = { ...stored.provider, held: old?.provider.held ?? false };
+    // The original may have got this provider after the backup (DNS7).
+    const provider = { ...stored.provider, held: old?.provider.held ?? areHeartbeatsHeld(tx) };
     dnsProviders.put(tx, env.newId, { ...stored, provider }, zone);
     return { provider, replaced: old !== undefined, warning };
   });
