@@ -122,6 +122,8 @@ export function rehomed(
     formerHomes,
     since,
     leftBehind: false,
+    // The home's older data was replaced when it became the home, so it cannot be adopted after this move.
+    superseded: record.superseded?.nodeId === record.home?.nodeId ? undefined : record.superseded,
     hasOnlySentFiles: false,
     trial: undefined,
     lease: undefined,

@@ -128,6 +128,12 @@ export function divergedDoubt(record: VolumeRecord, volumes: ListVolumes): Place
     return { cause, purpose: 'This is listed for a day. To dismiss it', command };
   }
   if (superseded === undefined) return undefined;
+  if (superseded.nodeId === home?.nodeId) {
+    const cause =
+      `its tasks on node ${here} were stopped, because another node had newer data. That data has since moved to node ${here}. ` +
+      'What they wrote to the older data is not in the volume; "skein volume ls --all" lists what was set aside';
+    return { cause, purpose: 'To keep the current data', command };
+  }
   const cause =
     `node ${here} has newer data than node ${superseded.hostname}, so the tasks there were stopped. ` +
     `What they wrote to the older data stays there; "skein volume adopt ${name} ${superseded.hostname}" returns to it`;

@@ -26,7 +26,7 @@ import { LeaderLab } from '../../../orchestration/leader/testing/lab.ts';
 import { Samples } from '../../metrics/families.ts';
 import { addVolumes } from '../../metrics/volume-series.ts';
 import { changeBackupState } from '../../../workloads/volumes/backup-state.ts';
-import { updatePolicy, volumeRecords } from '../../../workloads/volumes/stored.ts';
+import { rehomed, updatePolicy, volumeRecords } from '../../../workloads/volumes/stored.ts';
 import { VolumeProblems } from './volumes.ts';
 import { labContext } from '../testing/context.ts';
 import { silentLog } from '../../../log.ts';
@@ -323,6 +323,13 @@ test('[VAPI21] a volume whose node may not have the newest data is a problem tha
     await listed({ superseded: other }),
     /^volume-diverged .*node a has newer data than node b/,
   );
+  const failedOver = await listed({ home: other, superseded: other });
+  assert.match(failedOver, /^volume-diverged .*moved to node b.*skein volume ls --all/);
+  assert.doesNotMatch(failedOver, /adopt|than node b/);
+  const diverged = VolumeRecord.create({ home: HOME, superseded: other });
+  const third = { nodeId: 'c', hostname: 'c' };
+  assert.deepEqual(rehomed(diverged, third, 0).superseded, other);
+  assert.equal(rehomed(rehomed(diverged, other, 0), third, 0).superseded, undefined);
   assert.equal(await listed({}), '');
 });
 
