@@ -57,6 +57,26 @@ test('[DSK2] a reboot, a new address and a lost mark need no command', async () 
   assert.deepEqual(claims.copies(), []);
 });
 
+test("[DSK4] an older disk at its node's address is a second host only if the first is seen to run", async () => {
+  await using bench = await Bench.open();
+  const { state, claims, claim } = termOn(bench);
+  await claim(A, 5);
+  await claim(A, 6);
+  // The session of the disk that it has replaced is still open.
+  for (const nowMs of [1000, 2000]) {
+    state.nowMs = nowMs;
+    assert.equal(await claim(A, 5, 'snapshot'), OLDER);
+  }
+  assert.equal(claims.copies()[0]?.isDuplicate, false);
+  assert.match(claims.copies()[0]?.reason ?? '', /has an older copy .* accept the copy/);
+  // Two hosts behind one NAT.
+  state.nowMs = 7000;
+  await claim(A, 6);
+  assert.equal(await claim(A, 5, 'snapshot'), DUPLICATE);
+  assert.equal(claims.copies()[0]?.isDuplicate, true);
+  assert.match(claims.copies()[0]?.reason ?? '', /turn it off/);
+});
+
 test('[DSK2] a version without marks gets a session, except beside a running original', async () => {
   await using bench = await Bench.open();
   const { state, claims, claim } = termOn(bench);

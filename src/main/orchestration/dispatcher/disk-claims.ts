@@ -146,7 +146,7 @@ export class DiskClaims {
       .map((rival) => ({
         nodeId: rival.nodeId,
         address: rival.address,
-        isDuplicate: this.#isRunning(rival.nodeId),
+        isDuplicate: this.#hasOriginal(rival),
         reason: this.#reason(rival),
       }));
   }
@@ -204,14 +204,22 @@ export class DiskClaims {
     const sinceMs = this.#rival(claim)?.sinceMs ?? seenMs;
     const heldMs = this.#holders.get(claim.nodeId)?.seenMs ?? -Infinity;
     const verdict = heldMs > sinceMs + PERIOD.minMs ? Verdict.DUPLICATE : otherwise;
-    this.#rivals.set(keyOf(claim), { ...claim, verdict, sinceMs, seenMs });
-    return ClaimDiskResponse.create({ verdict, reason: this.#reason(claim) });
+    const rival = { ...claim, verdict, sinceMs, seenMs };
+    this.#rivals.set(keyOf(claim), rival);
+    return ClaimDiskResponse.create({ verdict, reason: this.#reason(rival) });
   }
 
-  #reason({ nodeId, address }: Host): string {
+  /** At the copy's own address, the node's session may be a leftover of the disk that the copy has replaced. */
+  #hasOriginal({ nodeId, address, verdict }: Rival): boolean {
+    const isOther = address !== this.#record(nodeId).address || verdict === Verdict.DUPLICATE;
+    return isOther && this.#isRunning(nodeId);
+  }
+
+  #reason(rival: Rival): string {
+    const { nodeId, address } = rival;
     const { address: original } = this.#record(nodeId);
     const warning = this.#options.store.head((view) => standbyWarning(view, nodeId));
-    return this.#isRunning(nodeId)
+    return this.#hasOriginal(rival)
       ? `the host at ${address} has a copy of the disk of this node, which runs at ${original}. The copy gets no tasks; turn it off, or run "skein leave --force" on it and add it as a new node`
       : `the host at ${address} has an older copy of the disk that this node last used at ${original}, and gets no tasks. Start the host with the newer disk, or accept the copy and lose what was written after it was made${warning && `. Accepting it ${warning}`}`;
   }
