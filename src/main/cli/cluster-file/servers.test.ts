@@ -5,9 +5,12 @@ import {
   detectedLabels,
   PUBLIC_ADDRESS_LABEL,
 } from '../../../shared/model/networks/public-addresses.ts';
+import { timestampOf } from '../../../shared/model/time.ts';
 import { Node } from '../../../shared/wire/gen/objects.ts';
 import { NodeRole, NodeStatusState } from '../../../shared/wire/gen/types.ts';
 import { VolumePool } from '../../../shared/wire/gen/volume_jobs.ts';
+import { testCluster } from '../../cluster/ca/testing/identities.ts';
+import { Role } from '../../cluster/rpc/authorise.ts';
 import type { ClusterState } from './cluster-state.ts';
 import { readServersFile } from './file.ts';
 import { Installer } from './installer.ts';
@@ -83,6 +86,27 @@ test('[CFL6] while a manager is down, a worker joins and a manager does not', ()
     changes: 'add        server ssh://b: worker, install Skein, public address none\n',
     left: '',
   });
+});
+
+test('a removed node is not told to leave if its certificate has expired', async () => {
+  const file = readServersFile(
+    Buffer.from('name: prod\nservers:\n  ssh://a: { role: manager }\n'),
+    'cluster.yaml',
+  );
+  const { certificatePem } = await (await testCluster()).member('gone', Role.WORKER);
+  const adviceOn = (day: number, found: string): string => {
+    const certificate = `certificate=${Buffer.from(certificatePem).toString('base64')}`;
+    const server = surveyed(file.servers[0] ?? assert.fail(), `${certificate}; ${found}`);
+    const members = [{ ...server, identity: server.facts.identity ?? assert.fail() }];
+    const updatedAt = timestampOf(Date.now() + day * 86_400_000);
+    const state = { nodes: [Node.create({ meta: { updatedAt } })], silent: [], pools: new Map() };
+    const installer = new Installer(file, FLAGS, assert.fail);
+    const items = serverItems({ members, blank: [], unreachable: [] }, state, installer);
+    return leftoversText(items, 'prod');
+  };
+  assert.match(adviceOn(1, 'daemon=yes'), /skein leave/);
+  assert.match(adviceOn(91, 'daemon=yes'), /move \/var\/lib\/skein away/);
+  assert.doesNotMatch(adviceOn(91, 'active=worker'), /skein leave/);
 });
 
 test('a changed label and a formatted device are dangerous', () => {

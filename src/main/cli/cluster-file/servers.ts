@@ -14,7 +14,7 @@ import { isUp } from '../hosts/readiness.ts';
 import { recordHosts } from '../remote/context-hosts.ts';
 import { timeoutMsOf } from '../rollout/wait.ts';
 import { advertises } from '../setup/address-choice.ts';
-import { isReplaced, mustRejoin, REPLACED } from '../setup/rejoin.ts';
+import { ADD_AS_NEW, isExpiredWorker, isReplaced, mustRejoin, REPLACED } from '../setup/rejoin.ts';
 import { plannedPublicAddresses, publicAddressNotes, redetectedLabels } from './addresses.ts';
 import { type ClusterState, roleOf, silentManagers, userLabels } from './cluster-state.ts';
 import type { Server } from './file.ts';
@@ -222,11 +222,16 @@ export function serverItems(
     ...members
       .filter((server) => nodeOf(server) === undefined)
       .map((server) =>
-        leftover(
-          server,
-          'its node is no longer in the cluster; delete its line, or run this and apply again',
-          rootCommand(server.address, 'skein leave'),
-        ),
+        isExpiredWorker(server.facts, state.nodes)
+          ? leftover(
+              server,
+              `its node is no longer in the cluster, and its certificate has expired; delete its line if you no longer need it. ${ADD_AS_NEW}`,
+            )
+          : leftover(
+              server,
+              'its node is no longer in the cluster; delete its line, or run this and apply again',
+              rootCommand(server.address, 'skein leave'),
+            ),
       ),
     ...eachNode((server, node) => setupItems(server, node, state, installer)),
     ...eachNode((server, node) => roleItems(server, node, state, installer)),

@@ -12,22 +12,25 @@ import { readUnit } from './node-addresses.ts';
 import { restartToJoin, workingJoinAddress } from './redirect.ts';
 
 /** A manager's certificate needs no token. The nodes' timestamps count too, because this machine's clock may be behind. */
-export function mustRejoin(facts: Facts, node: Node, nodes: readonly Node[]): boolean {
-  const { identity, certificate } = facts;
-  if (identity?.role !== 'worker' || certificate === undefined || isReady(node, 'worker'))
-    return false;
+export function isExpiredWorker({ identity, certificate }: Facts, nodes: readonly Node[]): boolean {
+  if (identity?.role !== 'worker' || certificate === undefined) return false;
   const endMs = certificate.validToDate.getTime();
   return endMs < realEnv.nowMs() || nodes.some(({ meta }) => endMs < millisOf(meta.updatedAt));
 }
+
+export const mustRejoin = (facts: Facts, node: Node, nodes: readonly Node[]): boolean =>
+  !isReady(node, 'worker') && isExpiredWorker(facts, nodes);
 
 /** With any other key than its last one, the host would join as a second node, without its volumes (SET121). */
 export const isReplaced = ({ certificate }: Facts, node: Node): boolean =>
   certificate === undefined || !hasKey(node, certificate.publicKey);
 
 /** `skein leave` would need a node that starts. */
+export const ADD_AS_NEW = `To add it as a new node, stop its unit, move ${STATE_DIR} away, and run this command again`;
+
 export const REPLACED =
   'its certificate has expired, and the cluster has recorded another one, as after a restore from a snapshot. ' +
-  `To add it as a new node, stop its unit, move ${STATE_DIR} away, and run this command again`;
+  ADD_AS_NEW;
 
 export type Rejoining = {
   readonly host: Host;
