@@ -431,6 +431,29 @@ for (const unattended of [false, true]) {
   });
 }
 
+for (const seconds of [40, 60, 90, 200]) {
+  test(`[ALR92] a release that fails after an outage of ${seconds} s is not sent after the all-clear`, async () => {
+    const shop = await Shop.start();
+    const release = { number: 2, time: shop.now, changed: ['api'] };
+    await shop.release({ release: { ...release, outcome: 'deploying' } });
+    shop.isApiBroken = true;
+    await shop.pass(seconds * 1000);
+    await shop.release({
+      release: { ...release, outcome: 'failed', undone: true },
+      unattended: true,
+    });
+    shop.isApiBroken = false;
+    await shop.pass(20 * MINUTE);
+    const failed = shop.messages.findIndex(({ firing }) =>
+      firing.some(({ code }) => code === 'release-failed'),
+    );
+    const clear = shop.messages.findIndex(({ resolved }) =>
+      resolved.some(({ code }) => code === 'outage'),
+    );
+    assert.ok(failed >= 0 && failed <= clear, `messages ${failed} and ${clear}`);
+  });
+}
+
 test('[ALR15] a failed migration is sent only once the previous release no longer serves', async () => {
   const shop = await Shop.start();
   const release = { number: 2, time: shop.now, changed: ['migrate'], jobs: ['migrate'] };

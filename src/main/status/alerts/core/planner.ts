@@ -221,11 +221,15 @@ export class Planner {
     const resolved = state.open.flatMap((item) => this.#recoveryOf(item) ?? []);
     const room = OPEN_MAX - state.open.length + resolved.length;
     const open = new Set(state.open.map(({ key }) => key));
+    // After the all-clear, a failed deploy would read as a new incident (ALR92).
+    const recovered = new Set(resolved.filter(isOutage).map(({ stack }) => stack));
+    const isOverdue = ({ code, stack }: Problem): boolean =>
+      recovered.has(stack) && classOf(code).isOfDeploy;
     const lasting = [...this.#seen.values()].filter(
       ({ problem, fromMs, lastMs, isSymptom }) =>
         !open.has(problem.key) &&
         !(isSymptom && open.has(problem.causedBy)) &&
-        lastMs - fromMs >= this.#timingFor(problem).afterMs,
+        (lastMs - fromMs >= this.#timingFor(problem).afterMs || isOverdue(problem)),
     );
     if (resolved.length === 0 && (lasting.length === 0 || room <= 0)) {
       this.#windowEndMs = undefined;
