@@ -458,6 +458,42 @@ test('[VIP6] rules go with the last task of the network, and with the bridge', a
   assert.deepEqual(kernel.batches, [deletion('ip skein_vip_br_2')]);
 });
 
+test('[VIP74] a network is forgotten with its bridge, also if its rules were removed first', async (t) => {
+  const { kernel, virtualIps, receive } = await serving(t);
+  virtualIps.gone(['t10']);
+  await receive(NetworkChanges.create({ virtualIps: {} }));
+  assert.equal(kernel.batches.at(-1), deletion(TABLE));
+  const listed = Promise.withResolvers<void>();
+  kernel.devices = async () => {
+    listed.resolve();
+    return new Set();
+  };
+  t.mock.timers.tick(60_000);
+  await listed.promise;
+  await nextTurn();
+  kernel.batches = [];
+  await receive(fromLeader([task(11)], [task(20)]));
+  assert.deepEqual(kernel.batches, [], 'the rules wait for a new bridge');
+  await virtualIps.join({ ...BRIDGE, device: 'br-2' });
+  assert.deepEqual(kernel.web, [11, 20]);
+});
+
+test('[VIP74] a bridge that is joined while the devices are being listed stays', async (t) => {
+  const { kernel, virtualIps, receive } = await serving(t);
+  const [asked, listed] = [Promise.withResolvers<void>(), Promise.withResolvers<Set<string>>()];
+  kernel.devices = () => {
+    asked.resolve();
+    return listed.promise;
+  };
+  t.mock.timers.tick(60_000);
+  await asked.promise;
+  await virtualIps.join({ ...BRIDGE, device: 'br-2' });
+  listed.resolve(new Set());
+  await nextTurn();
+  await receive(fromLeader([task(10)], [task(22)]));
+  assert.deepEqual(kernel.web, [10, 22]);
+});
+
 test('[VIP6] rules stay when the process stops, and go when the node leaves', async (t) => {
   const { kernel, virtualIps } = await serving(t);
   kernel.batches = [];

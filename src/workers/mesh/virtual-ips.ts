@@ -332,17 +332,18 @@ export class VirtualIps {
     this.#canServe = true;
   }
 
-  /** Deletes the tables of bridges that no longer exist, also those that an earlier process left. */
+  /** Forgets the bridges that no longer exist, and deletes their tables, also those that an earlier process left. */
   async #sweep(): Promise<void> {
     const { nftables, kernel, warn } = this.#parts;
     if ((await this.problem) !== '') return;
     try {
-      // In this order: a table is only written after its bridge has been created.
+      // In this order: a network is only joined, and its table written, after its bridge has been created.
+      const joined = new Set(this.#networks.values());
       const tables = await nftables.list();
       const devices = await kernel.devices();
-      for (const [networkId, { bridge }] of this.#networks) {
-        if (devices.has(bridge.device) || !tables.includes(virtualIpTableName(bridge.device)))
-          continue;
+      for (const [networkId, network] of this.#networks) {
+        const { bridge } = network;
+        if (devices.has(bridge.device) || !joined.has(network)) continue;
         this.#networks.delete(networkId);
         await Promise.all([bridge.close(), bridge.clear()]);
       }
