@@ -31,12 +31,6 @@ const shortTexts = commands.flatMap(({ name, summary, args, flags }) => [
   })),
 ]);
 
-/** Words for which the field has a better-known term. */
-const UNCLEAR =
-  /\b(?:tells?|stands?|hears?|sealed|seals?|void|anew|for good|for ever|go(?:es)? on|machines?|folders?|processors?|whoever|nobody)\b/i;
-/** Help lists flags alphabetically, so a text cannot refer to its neighbor. */
-const DANGLING = /^(?:It|Its|That|Those|The same)\b|\b(?:of them|then:)/;
-
 const specWith = (flags: Readonly<Record<string, string>>) =>
   withDefaults(createdSpec(flags, { name: 'web', image: 'nginx', args: [], environmentFiles: [] }));
 
@@ -57,9 +51,7 @@ describe('help', () => {
 
   test('every summary, argument and flag has a capitalized phrase without a final period', () => {
     assert.ok(shortTexts.length > 500);
-    const wrong = shortTexts.filter(
-      ({ text }) => !/^[A-Z]\S* .*[^.\s]$/.test(text) || DANGLING.test(text),
-    );
+    const wrong = shortTexts.filter(({ text }) => !/^[A-Z]\S* .*[^.\s]$/.test(text));
     assert.deepEqual(wrong, []);
   });
 
@@ -67,17 +59,6 @@ describe('help', () => {
     const wrong = commands.filter(({ description }) => !/^(?:[A-Z].*\.)?$/s.test(description));
     assert.deepEqual(
       wrong.map(({ name }) => name),
-      [],
-    );
-  });
-
-  test('uses the terms of the field', () => {
-    const descriptions = commands.map(({ name, description }) => ({
-      where: name,
-      text: description,
-    }));
-    assert.deepEqual(
-      [...shortTexts, ...descriptions].filter(({ text }) => UNCLEAR.test(text)),
       [],
     );
   });

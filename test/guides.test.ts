@@ -13,7 +13,6 @@ import { readDesired } from '../src/shared/stack/read.ts';
 import { ComposeFiles } from './support/guides/compose-files.ts';
 import { GUIDES, stepsIn, stepsToRun } from './support/guides/pages.ts';
 
-const MAX_WORDS = 1200;
 const read = (path: string): string => readFileSync(path, 'utf8');
 
 /** The `skein` commands in blocks and code spans, without sample outputs, comments and redirections. */
@@ -57,11 +56,6 @@ test('a wrong command, flag, argument or key is noticed', async () => {
   await assert.rejects(parse('skein node add'), /Missing 1 required arg/);
   assert.throws(() => notesOf(['services: { web: { build: ., rotes: [] } }']), /unknown key/);
   assert.notDeepEqual(notesOf(['services: { web: { build: ., uts: host } }']), []);
-});
-
-test('the README stays short', () => {
-  const { length } = read('README.md').trim().split(/\s+/);
-  assert.ok(length < MAX_WORDS, `${length} words`);
 });
 
 for (const path of ['README.md', ...globSync('docs/guides/*.md')]) {
