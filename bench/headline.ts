@@ -23,12 +23,23 @@ const SHORT = { tasks: 5000, workers: HEADLINE.workers, rounds: 3 };
 const SIZES = { tiny: { tasks: 2, workers: 2, rounds: 1 }, short: SHORT, full: SHORT };
 /** Each manager first creates and updates a service of this share of the tasks. */
 const WARM_UP_SHARE = 0.2;
+/** The sums of the times in docs/reference/performance.md, which are for the default size. */
+const ROUND_SECONDS = { skein: 32, docker: 170 };
 
-async function startSides(session: Session, workers: number, cleanup: Cleanup): Promise<Side[]> {
-  const why = whyNoEngine();
-  if (why !== undefined) session.note(`without Docker's manager: ${why}`);
-  const lab = why === undefined ? new LabNetwork(cleanup.undo) : undefined;
-  const own: Plan = { ...HEADLINE, workers, docker: lab !== undefined };
+function durationNote(tasks: number, rounds: number, hasDocker: boolean): string {
+  const roundSeconds = ROUND_SECONDS.skein + (hasDocker ? ROUND_SECONDS.docker : 0);
+  const minutes = Math.ceil(((rounds + WARM_UP_SHARE) * roundSeconds * tasks) / SHORT.tasks / 60);
+  const time = minutes === 1 ? 'a minute' : `${minutes} minutes`;
+  return `this takes roughly ${time} on two cores${hasDocker ? ", mostly for Docker's manager" : ''}`;
+}
+
+async function startSides(
+  session: Session,
+  { workers, hasDocker }: { readonly workers: number; readonly hasDocker: boolean },
+  cleanup: Cleanup,
+): Promise<Side[]> {
+  const lab = hasDocker ? new LabNetwork(cleanup.undo) : undefined;
+  const own: Plan = { ...HEADLINE, workers, docker: hasDocker };
   const engines: Plan = { ...own, like: 'docker', report: 'engine' };
   return [
     await skeinSide(own, cleanup, placeIn(lab)),
@@ -45,10 +56,14 @@ async function run(session: Session): Promise<void> {
     count(name, flags[name]) ?? session.pick(SIZES)[name];
   const [tasks, workers, rounds] = [size('tasks'), size('workers'), size('rounds')];
   const title = `${tasks.toLocaleString('en')} tasks on ${workers} workers`;
+  const why = whyNoEngine();
+  const hasDocker = why === undefined;
+  if (!hasDocker) session.note(`without Docker's manager: ${why}`);
+  session.note(durationNote(tasks, rounds, hasDocker));
   using undo = new Undo();
   await using stack = new AsyncDisposableStack();
   session.note('starting the managers and their workers ...');
-  const sides = await startSides(session, workers, { undo, stack });
+  const sides = await startSides(session, { workers, hasDocker }, { undo, stack });
   if (session.size !== 'tiny') {
     session.note('  warming up ...');
     await Promise.all(sides.map((side) => SHAPES.update(side, Math.ceil(tasks * WARM_UP_SHARE))));
