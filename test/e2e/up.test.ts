@@ -319,7 +319,7 @@ volumes: { data: }
   });
 
   test(
-    'on a Docker Engine: the example runs; an image that cannot be had is explained',
+    '[MNG156] on a Docker Engine: the example runs; an image that cannot be had is explained',
     { skip: whyNoEngine() ?? false },
     async () => {
       using undo = new Undo();
@@ -334,6 +334,7 @@ volumes: { data: }
       const hello = join(import.meta.dirname, '..', '..', 'examples', 'hello.yaml');
       const { stdout, stderr } = await run(['up', hello, '--detach', ...common]);
       assert.match(stderr, /tasks run as containers: Docker Engine is reachable at /);
+      assert.doesNotMatch(stderr, /unlike Compose/);
       assert.match(stdout, /hello_web +replicated +3\/3 +busybox:latest/);
       const url = `http://localhost:${port}`;
       assert.ok(stdout.endsWith(`\n    hello_web  ${url}\n`), stdout);

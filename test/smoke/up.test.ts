@@ -40,6 +40,7 @@ test('skein up starts a service that answers on its published port, and skein do
     const up = await tryRun(process.execPath, SKEIN, 'up', ...cluster, ...flags);
     assert.equal(up.code, 0, up.stderr);
     stop.add('stop the cluster', () => run(process.execPath, SKEIN, 'down', ...cluster, '--purge'));
+    assert.match(up.stderr, /unlike Compose: .*restarted/, 'this file declares no workers');
     assert.match(up.stdout, /smoke_web +replicated +1\/1/);
     await until('the service answers', 60_000, async () => {
       const response = await fetch(`http://127.0.0.1:${port}`);

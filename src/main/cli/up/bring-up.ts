@@ -5,6 +5,7 @@ import {
   removeKeptNetworks,
   requireAccepted,
 } from '../../../shared/client/deploy/apply/apply.ts';
+import { isTrueOfAnyCluster } from '../../../shared/client/deploy/compose/compose-differences.ts';
 import { planDeploy } from '../../../shared/client/deploy/plan/plan.ts';
 import { CLUSTER_LABEL } from '../../../shared/stack/labels.ts';
 import type { DesiredCluster } from '../../../shared/stack/cluster-file.ts';
@@ -60,7 +61,12 @@ export async function bringUp(
   const plan = await planDeploy(clients, desired, { prune: true });
   requireAccepted(plan);
   const warnings = deployWarnings(clients, desired);
-  warn(warningsOf([...(await warnings.beforeApply(plan)), ...dangerTexts(plan)]));
+  // A file that declares workers was written for a cluster, not for Compose (MNG156).
+  const differences = (plan.differences ?? []).filter(
+    (each) => options.desired.workers.length === 0 || !isTrueOfAnyCluster(each),
+  );
+  const before = await warnings.beforeApply({ ...plan, differences });
+  warn(warningsOf([...before, ...dangerTexts(plan)]));
   const { shortBindSources: sources = [] } = desired;
   if (sources.length > 0 && (await hasDockerNode(control))) {
     const data = await unless(Code.UNIMPLEMENTED, clients.mounts.ListServiceData({}));

@@ -54,7 +54,8 @@ export const DIFFERENCES = {
   'outgoing-address': {
     text: "a service's outgoing address is its node's, and changes when it moves; to keep it, add a constraint such as node.hostname == NAME",
     applies: (spec, { current }) =>
-      hasComposeDefaults(spec.annotations) && current.nodes.length > 1,
+      hasComposeDefaults(spec.annotations) &&
+      new Set(current.nodes.map(({ id, status }) => status.addr || id)).size > 1,
     isGeneral: true,
   },
   'client-address': {
@@ -185,6 +186,10 @@ export function composeDifferences(
     return services.length === 0 ? [] : { code, services, text, ...(isGeneral && { isGeneral }) };
   });
 }
+
+/** Whether it follows from running in a cluster at all, whatever the services do. */
+export const isTrueOfAnyCluster = ({ code, isGeneral }: ComposeDifference): boolean =>
+  isGeneral === true || code === 'shared-address';
 
 export function differenceLines(differences: readonly ComposeDifference[]): readonly string[] {
   const restarts = differences.filter(

@@ -89,13 +89,17 @@ test('[MNG16] a stack gets one line about restarts, once', () =>
     assert.deepEqual(await general({ seed: { image: 'b' }, other: { image } }), []);
   }));
 
-for (const [nodes, count] of [
-  [['a'], 1],
-  [['a', 'b'], 2],
+for (const [addresses, count] of [
+  [['192.0.2.1'], 1],
+  [['127.0.0.1', '127.0.0.1'], 1],
+  [['192.0.2.1', '192.0.2.2'], 2],
 ] as const) {
-  test(`[MNG16] only the first plan on ${nodes.length} nodes has the lines about addresses`, () =>
+  test(`[MNG16] only the first plan on nodes at ${addresses.join(' and ')} has the lines about addresses`, () =>
     inCluster(async (cluster, { store }) => {
-      for (const id of nodes) await store.update((tx) => tx.nodes.create(Node.create({ id })));
+      for (const [at, addr] of addresses.entries())
+        await store.update((tx) =>
+          tx.nodes.create(Node.create({ id: `n${at}`, status: { addr } })),
+        );
       const lines = async (services: object) =>
         differenceLines((await deployFile(cluster, { services })).differences ?? []).flatMap(
           (line) => /^unlike Compose: .*(com\.skein\.peer|outgoing address)/.exec(line)?.[1] ?? [],
