@@ -61,13 +61,17 @@ test('directories are sent, shared and updated', { skip: whyNoLaptop() }, async 
     await skein('volume', 'move', 'app_dir-conf', isOnFirst ? 'h2' : 'h1');
   }
 
-  await t.test('[SENT2] [SENT3] a deploy merges and names the conflict', async () => {
+  await t.test('[SENT2] [SENT3] [SENT35] a deploy merges and names the conflict', async () => {
     await laptop.sh('echo 2 | tee conf/a plugins/p; rm -r conf/old');
     const output = await deploy();
     assert.match(output, /\.\/conf replaces files that a container has written: a\./);
     assert.match(output, /kept as "\/conf\/\.skein-sent\/kept\/[^/]+\/a"\./);
-    const script = 'cd /conf; cat a b .skein-sent/kept/*/a /usr/local/share/p /state/row; ls';
-    assert.equal(await inside('web', script), '2 mine mine 2 mine a b key uploads');
+    const script = 'cd /conf; cat a b /usr/local/share/p /state/row; ls';
+    assert.equal(await inside('web', script), '2 mine 2 mine a b key uploads');
+    const hidden = 'find /conf -path "*/.skein-sent/*"';
+    assert.deepEqual([await inside('web', hidden), await inside('reader', hidden)], ['', '']);
+    const kept = './skein cp reader:/conf/.skein-sent/kept kept >&2; cat kept/*/a';
+    assert.equal((await laptop.sh(kept)).trim(), 'mine');
     await until('the problem is listed', 60_000, async () =>
       (await laptop.try('./skein', 'problems')).stdout.includes('files-replaced'),
     );

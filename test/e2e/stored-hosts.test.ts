@@ -180,9 +180,10 @@ for (const name of RUNS_LONG ? oldestFirst : oldestFirst.slice(-1)) {
       await host.until('skein exec sent_sidecar -- true');
       await host.until('skein problems | grep files-replaced');
       assert.match(await host.deploySent(), /nothing to change/);
-      const paths =
-        '/settings/site /settings/runs /acme.json /created/row /settings/.skein-sent/kept/*/site';
-      assert.deepEqual((await host.sh(`skein exec sent_web -- sh -c 'cat ${paths}'`)).split('\n'), [
+      const paths = '/settings/site /settings/runs /acme.json /created/row';
+      const read = `skein exec sent_web -- cat ${paths}
+        skein cp sent_web:/settings/.skein-sent/kept - | tar -xO`;
+      assert.deepEqual((await host.sh(read)).split('\n'), [
         'second',
         'run',
         'run',

@@ -1,5 +1,6 @@
 /** Docker's copy API does not see a container's tmpfs mounts: it reads and writes the directory below them. */
 import { posix } from 'node:path';
+import { STATE_DIRECTORY } from '../../model/data/sent-archives.ts';
 
 type Container = {
   readonly Mounts: readonly { readonly Type: string; readonly Destination: string }[];
@@ -13,7 +14,8 @@ export function refuseMemoryMount({ Mounts, HostConfig }: Container, path: strin
     ['/dev/shm', true],
   ]);
   for (const target of Object.keys(HostConfig.Tmpfs ?? {})) {
-    inMemory.set(posix.resolve('/', target), true);
+    // That tmpfs only hides the kept files below it, which users fetch with a copy (SENT35).
+    inMemory.set(posix.resolve('/', target), posix.basename(target) !== STATE_DIRECTORY);
   }
   for (const { Type, Destination } of Mounts) {
     inMemory.set(posix.resolve('/', Destination), Type === 'tmpfs');

@@ -87,4 +87,5 @@ export function archivesOf({
 
 export const keptFilesText = (paths: readonly string[]): string =>
   'sent files have replaced files that a container had written. The versions of the container are kept as ' +
-  `${paths.map((path) => JSON.stringify(path)).join(', ')}. Copy what you need with "skein cp", and delete them`;
+  `${paths.map((path) => JSON.stringify(path)).join(', ')}. Copy what you need with "skein cp", ` +
+  'and delete them with "skein run --write-volumes", because the service cannot see them';

@@ -27,14 +27,16 @@ import { tar } from '../../../../shared/host/docker/tar.ts';
 import type { DockerParts } from './parts.ts';
 import { Joins, withJoinedModes } from './joins.ts';
 import { withBridgeNames } from './networks/proxy-networks.ts';
+import type { Covers } from './sent/covers.ts';
 
 export class Creation {
   /** False if the container is from before this worker started. */
   hasCreated = false;
   /** Whether the created container takes over anonymous volumes. */
   inherits = false;
-  /** The previous task's volumes with data, for a container that is created again with them. */
+  /** For a container that is created again: the previous task's volumes with data, or its own. */
   writtenVolumes: readonly ContainerMount[] = [];
+  covers: Covers = {};
   readonly #parts: DockerParts;
   readonly #spec: ContainerSpec;
   readonly #sources: PayloadSources;
@@ -112,6 +114,7 @@ export class Creation {
         HostConfig: {
           ...made.HostConfig,
           PortBindings: { ...bindings, ...made.HostConfig?.PortBindings },
+          Tmpfs: { ...made.HostConfig?.Tmpfs, ...this.covers },
         },
       };
     };

@@ -56,7 +56,8 @@ export async function canUnpack(dockerRootDir: string): Promise<boolean> {
 }
 
 /** With `userns-remap`, the engine's directory is named after the host's IDs of root. */
-function baseOf(volumePath: string): Owner {
+export function baseOf(volumePath: string, { HostConfig }: Docker.ContainerInspectInfo): Owner {
+  if (HostConfig.UsernsMode === 'host') return DEFAULT_ORIGIN;
   const [, uid = 0, gid = 0] = /\/(\d+)\.(\d+)\/volumes\/[^/]+\/_data$/.exec(volumePath) ?? [];
   return { uid: Number(uid), gid: Number(gid) };
 }
@@ -263,7 +264,8 @@ type Place = {
 const failure = ({ target }: Pick<Place, 'target'>, why: string, cause?: unknown): FatalError =>
   new FatalError(`cannot put the sent files into ${target}: ${why}`, { cause });
 
-function placeOf(mount: Mount, { Mounts, HostConfig }: Docker.ContainerInspectInfo): Place {
+function placeOf(mount: Mount, container: Docker.ContainerInspectInfo): Place {
+  const { Mounts, HostConfig } = container;
   const target = cleanPath(mount.target);
   const own = Mounts.find(({ Destination }) => Destination === target);
   if (own?.Name === undefined) throw failure({ target }, 'it is not a volume');
@@ -276,7 +278,7 @@ function placeOf(mount: Mount, { Mounts, HostConfig }: Docker.ContainerInspectIn
   ]
     .filter(({ at }) => at.startsWith(`${target}/`))
     .map(({ at, ...others }) => ({ ...others, below: posix.relative(target, at) }));
-  const base = HostConfig.UsernsMode === 'host' ? DEFAULT_ORIGIN : baseOf(own.Source);
+  const base = baseOf(own.Source, container);
   return { mount, target, name: own.Name, path: own.Source, base, mountPoints };
 }
 
