@@ -9,11 +9,12 @@ import type Docker from 'dockerode';
 import { call } from '../../../../../shared/host/docker/calls.ts';
 import { ifExists } from '../../../../../shared/host/files.ts';
 import type { Cancellation } from '../../../../../shared/host/tasks/cancellation.ts';
+import { isVolume } from '../../../../../shared/model/data/data.ts';
 import { localDataOf } from '../../../../../shared/model/data/pool.ts';
 import { STATE_DIRECTORY } from '../../../../../shared/model/data/sent-archives.ts';
 import { cleanPath } from '../../../../../shared/model/tasks/docker-socket.ts';
 import type { ContainerSpec } from '../../../../../shared/wire/gen/specs.ts';
-import { type Mount, MountType } from '../../../../../shared/wire/gen/types.ts';
+import type { Mount } from '../../../../../shared/wire/gen/types.ts';
 import { baseOf, canUnpack } from './task-archives.ts';
 
 /** The options of each tmpfs, by its path in the container. */
@@ -22,10 +23,10 @@ export type Covers = Readonly<Record<string, string>>;
 /** The mounts that show the top of a directory's volume. A service of any stack can mount it by its name. */
 export const coverableMounts = ({ mounts }: ContainerSpec): readonly Mount[] =>
   mounts.filter(
-    ({ type, source, volumeOptions }) =>
-      type === MountType.VOLUME &&
-      source.includes('_dir-') &&
-      posix.resolve('/', volumeOptions?.subpath ?? '') === '/',
+    (mount) =>
+      isVolume(mount) &&
+      mount.source.includes('_dir-') &&
+      posix.resolve('/', mount.volumeOptions?.subpath ?? '') === '/',
   );
 
 /** The covers that the container needs and lacks. */
