@@ -93,4 +93,12 @@ test('directories are sent, shared and updated', { skip: whyNoLaptop() }, async 
     await assert.rejects(deploy(), /job app_migrate has failed/);
     assert.equal(await inside('reader', 'cat /conf/a /conf/seen'), 'mine 3');
   });
+
+  await t.test('[SENT35] a run deletes the kept files', async () => {
+    await laptop.write('compose.yaml', FILE);
+    await deploy();
+    const kept = '/conf/.skein-sent/kept';
+    await skein('run', '--write-volumes', '--entrypoint', 'rm', 'web', '--', '-r', kept);
+    await assert.rejects(skein('cp', `web:${kept}`, 'gone'), /no such file/);
+  });
 });

@@ -1,11 +1,11 @@
 /** What containers see of `.skein-sent`, on a real engine. */
 import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
 import * as fs from 'node:fs';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { longTest } from '../../../../../../test/support/long.ts';
 import { Cancellation } from '../../../../../shared/host/tasks/cancellation.ts';
-import { RUN_LABEL } from '../../../../../shared/model/services/runs.ts';
 import { Task } from '../../../../../shared/wire/gen/objects.ts';
 import { MountType } from '../../../../../shared/wire/gen/types.ts';
 import { dockerExecutor } from '../executor.ts';
@@ -16,7 +16,7 @@ const NO_FILES = { secret: () => assert.fail('no secret'), config: () => assert.
 const IS_HIDDEN = 'test -e /site/page; found=$(ls -A /site/.skein-sent); test -z "$found"';
 
 longTest(
-  '[SENT35] only a copy and a run reach the kept files',
+  '[SENT35] a copy reaches the kept files, and a container does not',
   { skip: (await whyNoEngine()) ?? false },
   async () => {
     await using engine = await OwnEngine.start();
@@ -30,7 +30,7 @@ longTest(
     let tasks = 0;
 
     /** Fails unless the script succeeds. Resolves with the archive that a copy of the volume returns. */
-    async function run(script: string, { user = '', readonly = false, labels = {} } = {}) {
+    async function run(script: string, { user = '', readonly = false } = {}) {
       const mounts = [
         { type: MountType.VOLUME, source, target: '/site', readonly },
         { type: MountType.VOLUME, target: '/anonymous' },
@@ -40,7 +40,7 @@ longTest(
         id: `task${++tasks}`,
         nodeId: 'cover1',
         slot: 1,
-        serviceAnnotations: { name: 'app_web', labels },
+        serviceAnnotations: { name: 'app_web' },
         spec: { runtime: { case: 'container', value } },
       });
       const controller = executor.controller(task, NO_FILES);
@@ -60,10 +60,9 @@ longTest(
     assert.match(await run(IS_HIDDEN), /earlier version/);
     assert.match(await run(IS_HIDDEN, { readonly: true }), /earlier version/);
 
-    const asRun = { labels: { [RUN_LABEL]: 'app_web' } };
-    await run('chown -R 70:71 /site', asRun);
+    execFileSync('chown', ['-R', '70:71', data]);
     await run(`${IS_HIDDEN}; chown -R 70:71 /site`, { user: '70:71' });
-    await run('grep earlier /site/.skein-sent/kept/page; rm -r /site/.skein-sent', asRun);
+    fs.rmSync(join(data, '.skein-sent'), { recursive: true });
     await run('test "$(ls -A /site)" = page');
     const { Volumes } = await docker.listVolumes();
     assert.deepEqual(
