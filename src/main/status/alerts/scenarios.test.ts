@@ -31,7 +31,7 @@ import { RELEASE, releaseKey } from '../../workloads/releases/stored.ts';
 import { putTarget } from '../../workloads/volumes/backups/stored.ts';
 import { changeBackupState } from '../../workloads/volumes/backup-state.ts';
 import { updatePolicy, volumeRecords } from '../../workloads/volumes/stored.ts';
-import { withCauses } from '../problems/causes.ts';
+import { Causes, withCauses } from '../problems/causes.ts';
 import { VolumeProblems } from '../problems/data/volumes.ts';
 import { DownNodes } from '../problems/nodes/nodes.ts';
 import { failedReleases } from '../problems/releases.ts';
@@ -467,6 +467,26 @@ test('[ALR15] a failed migration is sent only once the previous release no longe
   shop.setState('n1', DOWN);
   await shop.pass(5 * MINUTE);
   assert.deepEqual(shop.alerts.slice(1), [['job-failed migrate']]);
+});
+
+test('[ALR93] a standing problem of a service is not named as the cause of its outage', async () => {
+  const shop = await Shop.start();
+  const causeOf = (...codes: readonly string[]) =>
+    shop.store.view((view) => {
+      const problems = codes.map((code) =>
+        Problem.create({ key: code, code, kind: 'service', objectId: 'db' }),
+      );
+      return new Causes(view, problems).ofService(view.services.get('db')!)?.code;
+    });
+  const standing = PROBLEM_CODES.filter(
+    (code) =>
+      classOf(code).urgency === 'loss' ||
+      /-partial$|^(port-exposed|sqlite-wal|foreign-writer|data-split|group-apart)$/.test(code),
+  );
+  for (const code of standing) {
+    assert.equal(causeOf(code), undefined, code);
+    assert.equal(causeOf(code, 'crashing'), 'crashing', code);
+  }
 });
 
 test('[PRB26] a down node is the cause of what needs it, but never of a loss, an open port, a backup or a certificate', async () => {

@@ -67,7 +67,7 @@ export class Causes {
 
   /** The root cause of whatever is wrong with a service. */
   ofService(service: Service): Problem | undefined {
-    const own = this.#byObject.get(service.id)?.find(({ code }) => classOf(code).effect !== 'none');
+    const own = this.#byObject.get(service.id)?.find(({ code }) => classOf(code).canBeCause);
     return own === undefined ? this.#lostNode(service) : (this.of(own) ?? own);
   }
 

@@ -8,6 +8,8 @@ export type ProblemClass = {
   readonly urgency: 'urgent' | 'ordinary' | 'loss';
   /** A down node or dependency can cause it. Never set it for a loss, an open port, a backup or a certificate. */
   readonly canBeSymptom: boolean;
+  /** It can be the reason why its service is down. */
+  readonly canBeCause: boolean;
   readonly effect: ProblemEffect;
   /** Its place in lists and alerts. */
   readonly rank: 'first' | 'middle' | 'last';
@@ -18,13 +20,16 @@ export type ProblemClass = {
 const ORDINARY: ProblemClass = {
   urgency: 'ordinary',
   canBeSymptom: false,
+  canBeCause: true,
   effect: 'degrades',
   rank: 'middle',
   isOfDeploy: false,
 };
 const SYMPTOM: ProblemClass = { ...ORDINARY, canBeSymptom: true };
 const URGENT: ProblemClass = { ...SYMPTOM, urgency: 'urgent' };
-const LOSS: ProblemClass = { ...ORDINARY, urgency: 'loss' };
+/** The service runs in spite of it. */
+const STANDING: ProblemClass = { ...ORDINARY, canBeCause: false };
+const LOSS: ProblemClass = { ...STANDING, urgency: 'loss' };
 
 const CLASSES = {
   unplaced: SYMPTOM,
@@ -39,27 +44,27 @@ const CLASSES = {
   waiting: SYMPTOM,
   stopped: SYMPTOM,
   'update-paused': SYMPTOM,
-  'rolled-back': { ...ORDINARY, effect: 'none', rank: 'last', isOfDeploy: true },
+  'rolled-back': { ...STANDING, effect: 'none', rank: 'last', isOfDeploy: true },
   'release-failed': { ...ORDINARY, rank: 'last', isOfDeploy: true },
   'job-failed': { ...ORDINARY, isOfDeploy: true },
   'migration-missing': ORDINARY,
-  'mixed-images': ORDINARY,
+  'mixed-images': STANDING,
   'registry-login': ORDINARY,
   'port-not-served': SYMPTOM,
   'port-blocked': ORDINARY,
-  'port-exposed': ORDINARY,
+  'port-exposed': STANDING,
   'port-closed': SYMPTOM,
   'port-at-limit': SYMPTOM,
   'listener-closed': SYMPTOM,
   'route-unreachable': { ...SYMPTOM, effect: 'fails-routes' },
   'route-errors': { ...URGENT, effect: 'fails-routes' },
   'route-access': { ...SYMPTOM, effect: 'fails-routes' },
-  maintenance: { ...ORDINARY, effect: 'none' },
+  maintenance: { ...STANDING, effect: 'none' },
   overloaded: SYMPTOM,
   'backup-failed': ORDINARY,
   'backup-overdue': ORDINARY,
   'backup-missing': ORDINARY,
-  'backup-partial': ORDINARY,
+  'backup-partial': STANDING,
   'backup-empty': ORDINARY,
   'backup-hook': ORDINARY,
   'backup-read-only': ORDINARY,
@@ -68,7 +73,7 @@ const CLASSES = {
   'drill-failed': ORDINARY,
   'drill-overdue': ORDINARY,
   'copy-missing': ORDINARY,
-  'copy-partial': ORDINARY,
+  'copy-partial': STANDING,
   'copy-failed': SYMPTOM,
   'copy-overdue': SYMPTOM,
   'unknown-copy': ORDINARY,
@@ -85,11 +90,11 @@ const CLASSES = {
   'volume-unreadable': ORDINARY,
   'data-left-behind': LOSS,
   'data-lost': LOSS,
-  'sqlite-wal': ORDINARY,
+  'sqlite-wal': STANDING,
   'files-replaced': LOSS,
-  'foreign-writer': ORDINARY,
-  'data-split': ORDINARY,
-  'group-apart': ORDINARY,
+  'foreign-writer': STANDING,
+  'data-split': STANDING,
+  'group-apart': STANDING,
   'node-down': { ...SYMPTOM, rank: 'first' },
   'node-unreachable': SYMPTOM,
   'disk-copy': ORDINARY,
