@@ -73,7 +73,9 @@ test('directories are sent, shared and updated', { skip: whyNoLaptop() }, async 
     const kept = './skein cp reader:/conf/.skein-sent/kept kept >&2; cat kept/*/a';
     assert.equal((await laptop.sh(kept)).trim(), 'mine');
     await until('the problem is listed', 60_000, async () =>
-      (await laptop.try('./skein', 'problems')).stdout.includes('files-replaced'),
+      /files-replaced[^]*skein cp app_\w+:\/conf\/\.skein-sent\/kept \./.test(
+        (await laptop.try('./skein', 'problems')).stdout,
+      ),
     );
   });
 

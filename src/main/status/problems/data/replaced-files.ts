@@ -1,10 +1,15 @@
 /** Sent files that have replaced what a container wrote (SENT3). */
 import { skeinCommand } from '../../../../shared/client/diagnosis/diagnosis.ts';
-import { keptFilesText } from '../../../../shared/model/data/sent-archives.ts';
+import { keptFilesText, STATE_DIRECTORY } from '../../../../shared/model/data/sent-archives.ts';
 import { stackOf } from '../../../../shared/stack/labels.ts';
 import { keptFilesOf } from '../../../workloads/volumes/node-data/kept-files.ts';
 import type { ProblemsContext } from '../context.ts';
 import type { Found, ProblemSource } from '../source.ts';
+
+const KEPT = `/${STATE_DIRECTORY}/kept`;
+
+/** A copy of the file itself would overwrite the user's own. */
+const keptDirectoryOf = (path: string): string => `${path.split(`${KEPT}/`, 1).join()}${KEPT}`;
 
 export const replacedFiles = ({ store }: Pick<ProblemsContext, 'store'>): ProblemSource => ({
   subject: 'sent files',
@@ -15,7 +20,8 @@ export const replacedFiles = ({ store }: Pick<ProblemsContext, 'store'>): Proble
     found: store.view((view) =>
       [...view.services.all()].flatMap((service): Found[] => {
         const paths = keptFilesOf(view, service);
-        if (paths.length === 0) return [];
+        const [first] = paths;
+        if (first === undefined) return [];
         const { name } = service.spec.annotations;
         return [
           {
@@ -24,8 +30,8 @@ export const replacedFiles = ({ store }: Pick<ProblemsContext, 'store'>): Proble
             objectId: service.id,
             name,
             stack: stackOf(service),
-            reason: `${keptFilesText(paths)}. This is listed until a task starts without them`,
-            command: skeinCommand('service', 'restart', name),
+            reason: `${keptFilesText(paths)}. Then restart the service`,
+            command: skeinCommand('cp', `${name}:${keptDirectoryOf(first)}`, '.'),
           },
         ];
       }),
