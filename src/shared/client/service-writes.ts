@@ -108,8 +108,14 @@ export async function updateService(
   warn: Warn,
 ): Promise<Service> {
   const { spec, rollback = false } = update;
-  if (rollback) await checkRollback(cluster, stored.id, warn, update.isLenient);
-  else if (
+  if (rollback) {
+    await checkRollback(cluster, stored.id, warn, update.isLenient);
+    // Docker's clients get SwarmKit's own error from the manager.
+    if (stored.previousSpec === undefined && update.isLenient !== true)
+      throw failedPrecondition(
+        `cannot roll back service ${stored.spec.annotations.name}: it does not have a previous spec, because it was never updated or its last update was undone`,
+      );
+  } else if (
     mountsData(spec) ||
     !keepsContainers(stored.spec, spec) ||
     changesRoutes(stored.spec, spec) ||

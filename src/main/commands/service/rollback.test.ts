@@ -37,6 +37,11 @@ describe('rollbacks and stalled updates', () => {
     );
   });
 
+  test('a service without a previous spec is named, with the reason', async () => {
+    await run('service:create', ['-d', '--name', 'fresh', 'nginx']);
+    await fails('service:rollback', ['-d', 'fresh'], /service fresh: .* never updated or /);
+  });
+
   test('[SVC40] ps, inspect and waiting commands show why an update is stalled', async () => {
     const stack = ['--label', 'com.docker.stack.namespace=shop'];
     await run('service:create', ['-d', '--name', 'full', ...stack, 'nginx']);
