@@ -35,13 +35,15 @@ type Variant = {
   readonly isUpgraded?: boolean;
 };
 
+/** A worker that the rollback stops before it handles SIGTERM would use its whole grace period of ten minutes. */
+const SHORT_GRACE = 'stop_grace_period: 10s';
+
 /** The stack has a route, a built server with `expose`, a built worker without data, and databases with volumes. */
 const UPGRADED: Variant = {
   title: 'one replica with expose, after an upgrade from the last release',
-  // A worker that the rollback stops before it handles SIGTERM would use its whole grace period of ten minutes.
   override: `
     api: { volumes: !reset [], expose: [8000] }
-    worker: { volumes: !reset [], stop_grace_period: 10s }`,
+    worker: { volumes: !reset [], ${SHORT_GRACE} }`,
   replicas: 1,
   hasVolume: false,
   releases: ['good', 'crashing'],
@@ -52,20 +54,20 @@ const LONG_VARIANTS: readonly Variant[] = [
   {
     title: 'one replica without a volume',
     // Without a port it would stop first, and a rollback to the slow release can take longer than requests wait.
-    override: '{ api: { volumes: !reset [], expose: [8000] } }',
+    override: `{ api: { volumes: !reset [], expose: [8000] }, worker: { ${SHORT_GRACE} } }`,
     replicas: 1,
     hasVolume: false,
     releases: ['good', 'slow', 'crashing', 'erring'],
   },
   {
     title: 'one replica with a volume',
-    override: '{ api: { scale: 1 } }',
+    override: `{ api: { scale: 1 }, worker: { ${SHORT_GRACE} } }`,
     replicas: 1,
     hasVolume: true,
   },
   {
     title: 'two replicas on three hosts',
-    override: '{ api: { scale: 2 } }',
+    override: `{ api: { scale: 2 }, worker: { ${SHORT_GRACE} } }`,
     replicas: 2,
     hasVolume: true,
   },
