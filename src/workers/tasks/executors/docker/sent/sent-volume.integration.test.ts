@@ -134,6 +134,21 @@ test("[SENT3] a conflict keeps the container's version, and is reported until th
   assert.deepEqual(await start(next), []);
 });
 
+test('[SENT36] a kept file counts as a write until it is deleted', async (t) => {
+  const { start, write, at } = open(t);
+  const hasWrites = async () => {
+    await using volume = await SentVolume.open(at(''), { isReadOnly: false, base: ME }, t.signal);
+    return (await volume.preview(unpackArchive(archiveOf({})), [])).hasWrites;
+  };
+  await start({ page: '1' });
+  assert.equal(await hasWrites(), false);
+  write('page', 'mine');
+  assert.deepEqual(await start({ page: '2' }), ['mine']);
+  assert.equal(await hasWrites(), true);
+  fs.rmSync(at('.skein-sent/kept'), { recursive: true });
+  assert.equal(await hasWrites(), false);
+});
+
 test("[SENT14] a container's file is not deleted after the same content was sent", async (t) => {
   const { start, write, files } = open(t);
   await start({ page: '1' });
