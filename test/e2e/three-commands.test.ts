@@ -58,6 +58,8 @@ services:
     command: [node, -e, "console.log('started'); http.createServer((_, r) => r.end()).listen(80)"]
     stop_grace_period: 0s
     volumes: [data:/data]
+    # Only this node has the backup target's directory.
+    deploy: { placement: { constraints: [node.hostname == one] } }
     x-skein: { routes: [{ host: app.test, port: 80 }] }
   lib:
     build: { dockerfile_inline: "FROM scratch\\nCOPY word /" }
