@@ -91,7 +91,7 @@ async function followGuide(reader: Reader): Promise<void> {
   await reader.type(deploy);
   await reader.type(`skein exec db -- psql -U shop -c "create table orders as select 'tea'"`);
   for (const line of checks.slice(0, -1)) await reader.type(line);
-  assert.match(await assertCleanDoctor(reader), /automatic failover.* Volume [\da-f]{64} /);
+  assert.match(await assertCleanDoctor(reader), /automatic failover.* Volume shop_web:\/state /);
   const problems = await reader.lab.laptop.try('./skein', 'problems');
   assert.doesNotMatch(problems.stdout, /backup-|copy-|failover-/);
   assert.doesNotMatch(await reader.type(create), /^(?:add|change) /m);
