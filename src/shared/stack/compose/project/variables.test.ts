@@ -95,7 +95,6 @@ test('files of variables mean the same however an editor has saved them', () => 
 test('a variable that is required or malformed is an error under every key', () => {
   for (const keys of [
     'environment: { PW: "${PW:?set it}" }',
-    'user: "${PW"',
     'tmpfs: "${PW:?}"',
     'container_name: "${PW:?}"',
     'extra_hosts: { db: "${PW:?}" }',
@@ -105,6 +104,9 @@ test('a variable that is required or malformed is an error under every key', () 
     assert.throws(() => printed(service(keys)), /1\.yaml:1:\d+: .*PW/, keys);
     assert.throws(() => read(service(keys), {}), /1\.yaml:1:\d+: .*PW/, keys);
   }
+  const unclosed = /1\.yaml:1:\d+: .*"\$\{" has no closing brace/;
+  assert.throws(() => printed(service('user: "${PW"')), unclosed);
+  assert.throws(() => read(service('user: "${PW"'), {}), unclosed);
   assert.throws(() => printed('include: ["${PW:?}"]'), /the variable PW is required/);
 });
 
