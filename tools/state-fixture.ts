@@ -441,7 +441,8 @@ async function writeHost(undo: Undo, entry: string): Promise<Written> {
     skein node update --public-addr 192.0.2.1 a
     skein node update --label-add ${DETECTED_ADDRESS_LABEL}=192.0.2.1 a
     skein dns provider create rfc2136 --zone ${zone.zone} --server ${knot.server} \\
-      --key-name ${knot.keyName} --key-file ${knot.keyFile}`);
+      --key-name ${knot.keyName} --key-file ${knot.keyFile}
+    skein dns resume`);
   await addCopyAndKill(a);
   await addJointRestore(a);
   await addEarlyRestore(a);
