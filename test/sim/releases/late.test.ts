@@ -5,6 +5,7 @@ import { CHECK, stackKey } from '../../../src/main/workloads/releases/stored.ts'
 import { planRollback } from '../../../src/shared/client/deploy/rollback/rollback.ts';
 import { followRollout } from '../../../src/shared/client/rollout/rollout.ts';
 import type { StoredCheck } from '../../../src/shared/wire/gen/releases.ts';
+import { UpdateStatusUpdateState } from '../../../src/shared/wire/gen/types.ts';
 import { api, imageOf, Shop, web } from './shop.ts';
 
 const NEXT = { web: web('2'), api: api('2') };
@@ -185,15 +186,18 @@ test('[RLS30] when a rename is undone, the new API outlives its client', async (
     const shop = await Shop.open(FRONT);
     // MNG84 excuses exits while the old API is still new.
     await shop.settle();
-    let hasGap = false;
+    let [hasGap, hasSwitched] = [false, false];
     for (let ms = 0; ms < 150_000; ms += 100) {
       shop.world.after(ms, () => {
+        hasSwitched ||= shop.running.includes('web:2');
         hasGap ||= shop.running.includes('web:2') && shop.image('backend') === undefined;
       });
     }
     crashApiAfter(shop, 12_000);
     assert.match(await shop.deploy(RENAMED, { prune: true, atomic }), /^rolled-back: /);
-    assert.notEqual(shop.nodes.service('shop_web')?.previousSpec, undefined);
+    // The client has gone back by an ordinary update, not as a failed service.
+    const { updateStatus } = shop.nodes.service('shop_web') ?? assert.fail();
+    assert.deepEqual([hasSwitched, updateStatus?.state], [true, UpdateStatusUpdateState.COMPLETED]);
     await shop.settle();
     assert.deepEqual(
       [hasGap, shop.running, shop.image('backend')],
