@@ -23,8 +23,8 @@ const SHORT = { tasks: 5000, workers: HEADLINE.workers, rounds: 3 };
 const SIZES = { tiny: { tasks: 2, workers: 2, rounds: 1 }, short: SHORT, full: SHORT };
 /** Each manager first creates and updates a service of this share of the tasks. */
 const WARM_UP_SHARE = 0.2;
-/** The sums of the times in docs/reference/performance.md, which are for the default size. */
-const ROUND_SECONDS = { skein: 32, docker: 170 };
+/** How long a round of the default size takes, with its pauses, on two cores of a 2.4 GHz AMD EPYC. */
+const ROUND_SECONDS = { skein: 36, docker: 102 };
 
 function durationNote(tasks: number, rounds: number, hasDocker: boolean): string {
   const roundSeconds = ROUND_SECONDS.skein + (hasDocker ? ROUND_SECONDS.docker : 0);
