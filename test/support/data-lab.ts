@@ -6,7 +6,7 @@ import { realEnv } from '../../src/main/env.ts';
 import { bindRecords } from '../../src/main/workloads/volumes/node-data/stored.ts';
 import { placeOf, volumeRecords } from '../../src/main/workloads/volumes/stored.ts';
 import type { Cluster } from '../../src/shared/client/cluster.ts';
-import { specDataUses } from '../../src/shared/model/data/data.ts';
+import { declaredSpecData } from '../../src/shared/model/data/data.ts';
 import { Code, RpcError } from '../../src/shared/rpc/errors.ts';
 import { readStack } from '../../src/shared/stack/in-memory.ts';
 import { BindRecord } from '../../src/shared/wire/gen/mounts.ts';
@@ -75,7 +75,7 @@ export const runOn = (
       tx.tasks.create(Task.create({ ...task, id: realEnv.newId(), slot: at + 1, nodeId }));
     const home = placeOf(tx.nodes.get(nodeIds[0] ?? '') ?? assert.fail());
     const user = { service, slot: 1 };
-    for (const { kind, name } of specDataUses(spec)) {
+    for (const { kind, name } of declaredSpecData(spec)) {
       if (kind === 'directory' && bindRecords.find(tx, service).length === 0)
         bindRecords.create(
           tx,

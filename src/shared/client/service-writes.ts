@@ -1,5 +1,5 @@
 /** Where clients write services. Each write first reports its consequences (CHG1). */
-import { specDataUses } from '../model/data/data.ts';
+import { declaredSpecData } from '../model/data/data.ts';
 import { deepEqual } from '../kit/deep-equal.ts';
 import { routesIn } from '../model/routes/route-matching.ts';
 import { isStopped } from '../model/stopped.ts';
@@ -83,7 +83,7 @@ async function checkSpec(cluster: Cluster, spec: ServiceSpec, warn: Warn): Promi
   warn(warningsAmong(results));
 }
 
-const mountsData = (spec: ServiceSpec): boolean => specDataUses(spec).length > 0;
+const mountsData = (spec: ServiceSpec): boolean => declaredSpecData(spec).length > 0;
 
 const changesRoutes = (from: ServiceSpec | undefined, to: ServiceSpec): boolean =>
   !deepEqual(routesIn(from ? [from] : []), routesIn([to]));

@@ -1,5 +1,5 @@
 /** What changes for the services of a cluster when its managers change kind. */
-import { claimantOfSlot, dataUses } from '../../../shared/model/data/data.ts';
+import { claimantOfSlot, declaredTaskData } from '../../../shared/model/data/data.ts';
 import { concurrencyOf, replicasShare } from '../../../shared/model/data/data-sharing.ts';
 import { isEngineNode } from '../../../shared/model/nodes/engines.ts';
 import { FEATURE_NAMES, FEATURES } from '../../../shared/model/features.ts';
@@ -24,7 +24,7 @@ const sorted = (names: readonly string[]): readonly string[] => [...new Set(name
 function trackedVolumes(service: Service): readonly string[] {
   const { spec } = service;
   if (spec.mode?.case !== 'replicated') return [];
-  return dataUses(claimantOfSlot(service, 1)).flatMap((use) => {
+  return declaredTaskData(claimantOfSlot(service, 1)).flatMap((use) => {
     const { mount, scope, name, writes } = use;
     if (
       !writes ||

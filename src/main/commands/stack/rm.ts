@@ -9,7 +9,7 @@ import {
   removeStackWithData,
 } from '../../../shared/client/deploy/remove.ts';
 import { resuming } from '../../../shared/client/deploy/apply/resume.ts';
-import { specDataUses } from '../../../shared/model/data/data.ts';
+import { declaredSpecData } from '../../../shared/model/data/data.ts';
 import { titleAmong } from '../../../shared/model/data/volume-titles.ts';
 import { ofStack } from '../../../shared/stack/labels.ts';
 import { CommandError } from '../../cli/command-error.ts';
@@ -55,7 +55,7 @@ export class StackRmCommand extends ClientCommand {
   async #remove(cluster: Cluster, stack: string): Promise<void> {
     const { services } = await resuming(cluster, () => cluster.control.ListServices({}), {});
     const volumes = ofStack(stack, services)
-      .flatMap(({ spec }) => specDataUses(spec))
+      .flatMap(({ spec }) => declaredSpecData(spec))
       .filter(({ kind }) => kind === 'volume');
     await removeStack(cluster, stack, {
       ...lockOptions(this.terminal),

@@ -1,5 +1,5 @@
 /** Finds the tasks that a failover has left on a volume's former home. A failed disk can keep them from stopping. */
-import { dataUses } from '../../../shared/model/data/data.ts';
+import { declaredTaskData } from '../../../shared/model/data/data.ts';
 import { isSticky } from '../../../shared/model/data/volumes.ts';
 import { TaskState } from '../../../shared/wire/gen/types.ts';
 import type { Change } from '../../cluster/store/transaction.ts';
@@ -23,7 +23,10 @@ export function isFenced(row: TaskRow, view: View): boolean {
   if (hasFailedOver(row, view)) return true;
   if (row.desiredState <= TaskState.RUNNING || row.slot === 0) return false;
   const claimant = claimantOf(row);
-  return dataUses(claimant).some(({ writes }) => writes) || keptMountsOf(view, claimant).length > 0;
+  return (
+    declaredTaskData(claimant).some(({ writes }) => writes) ||
+    keptMountsOf(view, claimant).length > 0
+  );
 }
 
 /** Adds the tasks for which `hasFailedOver` may have changed with a volume's record. */

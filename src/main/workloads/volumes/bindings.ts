@@ -6,7 +6,7 @@ import {
   type Claimant,
   claimantOfSlot,
   dataUseOf,
-  dataUses,
+  declaredTaskData,
 } from '../../../shared/model/data/data.ts';
 import { volumeNameOf } from '../../../shared/model/data/volume-names.ts';
 import {
@@ -154,7 +154,7 @@ export const isUnclaimed = ({ users, mode }: VolumeRecord): boolean =>
 
 /** The names of the local volumes that a task can write to, tracked or not. */
 export const writtenNamesOf = (view: View, row: TaskRow): string[] => [
-  ...dataUses(claimantOf(row)).flatMap(({ kind, writes, scope, name }) =>
+  ...declaredTaskData(claimantOf(row)).flatMap(({ kind, writes, scope, name }) =>
     kind === 'volume' && writes && scope !== 'task' ? name : [],
   ),
   ...keptMountsOf(view, claimantOf(row)).map(({ source }) => source),

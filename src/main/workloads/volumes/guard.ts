@@ -21,7 +21,7 @@ import { type VolumeRecord, VolumeRecordState } from '../../../shared/wire/gen/v
 import type { Stored } from '../../cluster/store/record-kind.ts';
 import type { TaskRow, View } from '../../cluster/store/view.ts';
 import { bindingsOf, claimantOf } from './bindings.ts';
-import { dataUses, type DataUse } from '../../../shared/model/data/data.ts';
+import { declaredTaskData, type DataUse } from '../../../shared/model/data/data.ts';
 import { mountsOf } from '../../../shared/model/tasks/docker-socket.ts';
 import { hasMountLabel } from '../../../shared/model/data/mount-labels.ts';
 import { isSameMachine } from './machines.ts';
@@ -32,7 +32,7 @@ import { keptMountsOf } from './node-data/kept-volumes.ts';
 
 /** The task's directories that have held data on its host. */
 function recordedDirectoriesOf(view: View, row: TaskRow): readonly DataUse[] {
-  return dataUses(claimantOf(row)).filter(
+  return declaredTaskData(claimantOf(row)).filter(
     ({ kind, key }) =>
       kind === 'directory' &&
       recordsAt(view, key).some(
@@ -50,7 +50,7 @@ function createdSourcesOf(view: View, row: TaskRow): readonly string[] {
   );
   if (paths.length === 0) return [];
   const recorded = recordedDirectoriesOf(view, row).map(({ key }) => key);
-  return dataUses(claimantOf(row)).flatMap(({ key, mount }) =>
+  return declaredTaskData(claimantOf(row)).flatMap(({ key, mount }) =>
     mount !== undefined && paths.includes(key) && !recorded.includes(key) ? mount.target : [],
   );
 }

@@ -1,6 +1,6 @@
 /** A service with data that restarts only because its image's tag has another digest now (CHG10). */
 import { isJob } from '../../model/checks/service-checks.ts';
-import { specDataUses } from '../../model/data/data.ts';
+import { declaredSpecData } from '../../model/data/data.ts';
 import { replacesRunningTasks } from '../../model/services/dirty.ts';
 import { routesIn } from '../../model/routes/route-matching.ts';
 import { isBuilt } from '../../model/images/built.ts';
@@ -39,7 +39,7 @@ export function* tagMoved(
   if (isBuilt(after) || isPinnedInFile || own.has(tagOf(after))) return;
   const hasMoved = old.includes('@') && image.includes('@') && tagOf(before) === tagOf(after);
   if (!hasMoved || canonicalImage(old) === canonicalImage(image)) return;
-  const data = specDataUses(before).find(({ writes, kind }) => writes && kind !== 'anonymous');
+  const data = declaredSpecData(before).find(({ writes, kind }) => writes && kind !== 'anonymous');
   if (data === undefined || isJob(after) || taskCount(before) === 0) return;
   if (replacesRunningTasks(before, withContainer(after, { image: old }))) return;
   const text =

@@ -1,5 +1,5 @@
 /** Why the last update of a service did not complete. */
-import { dataText, specDataUses } from '../../model/data/data.ts';
+import { dataText, declaredSpecData } from '../../model/data/data.ts';
 import { migrationTest } from '../../model/services/releases.ts';
 import { stallOf } from '../../model/services/update-stall.ts';
 import { DOCKER_LABEL, stackOf } from '../../stack/labels.ts';
@@ -10,7 +10,7 @@ import { type Diagnosis, serviceObject, skeinCommand } from './diagnosis.ts';
 
 const { PAUSED, ROLLBACK_PAUSED, ROLLBACK_COMPLETED } = UpdateStatusUpdateState;
 
-const writtenBy = ({ spec }: Service) => specDataUses(spec).filter(({ writes }) => writes);
+const writtenBy = ({ spec }: Service) => declaredSpecData(spec).filter(({ writes }) => writes);
 
 /** What a rollback of the service has left as it is, with its stack's named volumes, such as a database's. Empty if it writes to no data. */
 export function dataAfterRollback(service: Service, all: Iterable<Service> = []): string {

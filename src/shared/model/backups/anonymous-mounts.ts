@@ -2,7 +2,7 @@
 import type { VolumeBackup } from '../../wire/gen/backups.ts';
 import type { AnonymousMount } from '../../wire/gen/volume_records.ts';
 import type { Service } from '../../wire/gen/objects.ts';
-import { claimantOfSlot, type DataUse, dataUses } from '../data/data.ts';
+import { claimantOfSlot, type DataUse, declaredTaskData } from '../data/data.ts';
 
 /** Undefined for a named volume, for one that its slot had left, and for an older version's backup. */
 export const backedUpMountOf = ({ name, point }: VolumeBackup): AnonymousMount | undefined =>
@@ -20,6 +20,6 @@ export const replacementOf = (
   service: Service | undefined,
 ): DataUse | undefined =>
   service &&
-  dataUses(claimantOfSlot(service, slot)).find(
+  declaredTaskData(claimantOfSlot(service, slot)).find(
     (use) => use.target === target && use.kind !== 'anonymous' && use.name !== volume,
   );

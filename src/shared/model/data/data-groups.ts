@@ -5,7 +5,7 @@
 import { constraintTest } from '../placement/constraints.ts';
 import type { Node } from '../../wire/gen/objects.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
-import { type DataUse, enclosingPaths, isOnNode, specDataUses } from './data.ts';
+import { type DataUse, enclosingPaths, isOnNode, declaredSpecData } from './data.ts';
 import { mountsSocket } from '../tasks/docker-socket.ts';
 import { containerLabelsOf, joinsOf } from '../tasks/host-access.ts';
 import { LABELS } from '../labels/table.ts';
@@ -46,7 +46,7 @@ export const isTmpfsVolume = ({ kind, scope, mount }: DataUse): boolean =>
 export const mayBeLinked = (spec: ServiceSpec): boolean =>
   mountsSocket(spec.task) ||
   joinsOf(containerLabelsOf(spec.task)).length + volumeSourcesOf(spec).length > 0 ||
-  specDataUses(spec).some(isTmpfsVolume);
+  declaredSpecData(spec).some(isTmpfsVolume);
 
 export const groupNameOf = ({ annotations }: ServiceSpec): string | undefined =>
   annotations.labels[GROUP_LABEL];

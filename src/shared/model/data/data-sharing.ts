@@ -7,7 +7,7 @@ import {
 } from '../../wire/gen/types.ts';
 import { VolumeMode } from '../../wire/gen/volume_records.ts';
 import { groupNameOf } from './data-groups.ts';
-import { claimantOfSlot, type DataUse, isSameData, specDataUses } from './data.ts';
+import { claimantOfSlot, type DataUse, isSameData, declaredSpecData } from './data.ts';
 import { bindModeOf } from './node-data.ts';
 import { preferenceOf } from '../placement/preferences.ts';
 import { isStopped } from '../stopped.ts';
@@ -134,6 +134,6 @@ export function isPredecessor(
     other !== undefined &&
     concurrencyOf(other) > 0 &&
     !isStopped(other) &&
-    specDataUses(other).some((each) => each.writes && isSameData(each, use));
+    declaredSpecData(other).some((each) => each.writes && isSameData(each, use));
   return !staysOnData && !hasRunBeside;
 }

@@ -51,7 +51,7 @@ export type ReportedData = {
   readonly changedFiles?: readonly string[];
 };
 
-const UNREPORTED: ReportedData = { imageVolumes: [], portablePaths: [] };
+export const UNREPORTED: ReportedData = { imageVolumes: [], portablePaths: [] };
 const NONE: readonly DataUse[] = [];
 
 /** File systems that the `local` driver mounts from a server. */
@@ -107,8 +107,11 @@ export function dataKindOf(mount: Mount): DataKind | undefined {
   return exportOf(mount, mount.source) === undefined ? 'volume' : 'remote';
 }
 
-/** One entry for each mount with data, then one for each volume of the image that no mount replaces, then the files. */
-export function dataUses(task: Claimant, reported = UNREPORTED): readonly DataUse[] {
+/**
+ * The data that a task has: one entry for each mount with data, then one for each volume of the image that no mount
+ * replaces, then the files.
+ */
+export function dataUses(task: Claimant, reported: ReportedData): readonly DataUse[] {
   const mounts = mountsOf(task.spec);
   const files = keptVersionsOf(task.spec);
   if (mounts.length + files.length + reported.imageVolumes.length === 0) return NONE;
@@ -132,8 +135,15 @@ export const possibleDataUses = (task: Claimant): readonly DataUse[] =>
   });
 
 /** The data of a service's first slot, for rules that compare specs. */
-export const specDataUses = (spec: ServiceSpec, reported?: ReportedData): readonly DataUse[] =>
+export const specDataUses = (spec: ServiceSpec, reported: ReportedData): readonly DataUse[] =>
   dataUses(claimantOfSlot({ id: spec.annotations.name, spec }, 1), reported);
+
+/** Only the data that the spec declares: no volume of the image, no changed file, and every bind source as a directory. */
+export const declaredTaskData = (task: Claimant): readonly DataUse[] => dataUses(task, UNREPORTED);
+
+/** `declaredTaskData` of a service's first slot. */
+export const declaredSpecData = (spec: ServiceSpec): readonly DataUse[] =>
+  specDataUses(spec, UNREPORTED);
 
 export function dataUseOf(
   mount: Mount,

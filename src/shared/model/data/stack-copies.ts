@@ -6,7 +6,7 @@ import { constraintSubject, constraintTest } from '../placement/constraints.ts';
 import { HOST_FILTERS } from '../placement/host-filters.ts';
 import { hostNeedsOf } from '../placement/host-needs.ts';
 import { concurrencyOf, keepsReplicasApart } from './data-sharing.ts';
-import { specDataUses } from './data.ts';
+import { declaredSpecData } from './data.ts';
 import { inherits, type StackPolicy } from './stack-policy.ts';
 import { isLocalVolume } from './volumes.ts';
 
@@ -17,7 +17,7 @@ export function stackCopiedVolumes(
   modeOf: (name: string) => VolumeMode | undefined,
 ): readonly string[] {
   if (!policy?.settings?.copies?.count || keepsReplicasApart(spec)) return [];
-  return specDataUses(spec)
+  return declaredSpecData(spec)
     .filter(({ kind, writes, scope }) => kind === 'volume' && writes && scope === 'service')
     .flatMap(({ mount }) => (mount && isLocalVolume(mount) ? mount.source : []))
     .filter((name) => inherits(policy, { name, source: name }, 'copies'))

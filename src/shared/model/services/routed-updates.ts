@@ -9,7 +9,7 @@ import {
   UpdateConfigUpdateOrder,
 } from '../../wire/gen/types.ts';
 import { asksForOverlap, forbidsOverlap } from '../data/data-sharing.ts';
-import { specDataUses } from '../data/data.ts';
+import { declaredSpecData } from '../data/data.ts';
 import { routedPorts } from '../routes/routed-ports.ts';
 import { hasComposeDefaults } from '../compose-defaults.ts';
 import { defaultStopCauseOf, type OrderFacts, type StopCause } from './update-order.ts';
@@ -119,7 +119,7 @@ export function stopCauseOf(
 ): StopCause | undefined {
   if (defaultOrderOf(spec, config) !== undefined) return defaultStopCauseOf(spec, facts);
   if (!asksForOverlap(config)) return { kind: 'chosen' };
-  const use = specDataUses(spec).find((each) => forbidsOverlap(spec, each));
+  const use = declaredSpecData(spec).find((each) => forbidsOverlap(spec, each));
   return use && { kind: 'data', use };
 }
 

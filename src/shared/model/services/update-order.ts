@@ -10,6 +10,7 @@ import {
   hostPathOf,
   type ReportedData,
   specDataUses,
+  UNREPORTED,
 } from '../data/data.ts';
 import { followsImage } from '../data/sent-masks.ts';
 import { SOURCE_LABEL } from '../images/built.ts';
@@ -36,7 +37,7 @@ export type StopCause =
 
 /** Data that the new task takes over, and to which only one task may write. */
 export function exclusiveDataOf(spec: ServiceSpec, facts: OrderFacts): DataUse | undefined {
-  return specDataUses(spec, facts.reported).find((use) =>
+  return specDataUses(spec, facts.reported ?? UNREPORTED).find((use) =>
     use.kind === 'anonymous'
       ? use.writes && facts.keptTargets?.includes(use.target) === true
       : !mayOverlap(spec, use, undefined, facts.policyOf?.(use)),
@@ -45,7 +46,7 @@ export function exclusiveDataOf(spec: ServiceSpec, facts: OrderFacts): DataUse |
 
 /** An anonymous volume that counts as data before anything is written there: Redis, for example, saves when it stops. */
 function presumedDataOf(spec: ServiceSpec, { reported }: OrderFacts): DataUse | undefined {
-  const anonymous = specDataUses(spec, reported).filter(
+  const anonymous = specDataUses(spec, reported ?? UNREPORTED).filter(
     ({ kind, writes }) => kind === 'anonymous' && writes,
   );
   if (!hasComposeDefaults(spec.annotations)) return anonymous.find(({ mount }) => mount);

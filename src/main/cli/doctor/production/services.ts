@@ -5,7 +5,7 @@ import {
   type DataUse,
   dataText,
   isNamedVolume,
-  specDataUses,
+  declaredSpecData,
 } from '../../../../shared/model/data/data.ts';
 import { DATA_LABEL, replicasShare, SHARED } from '../../../../shared/model/data/data-sharing.ts';
 import {
@@ -43,7 +43,7 @@ const isBoundVolume = ({ kind, mount }: DataUse): boolean =>
 
 /** The volumes and directories that a service writes to. The cluster lists the directories of a single replica, so its other binds are files. */
 const localWrites = (service: Service, data: ServiceData | undefined): readonly DataUse[] =>
-  specDataUses(service.spec).filter((use) => {
+  declaredSpecData(service.spec).filter((use) => {
     if (use.kind !== 'directory') return use.writes && use.kind === 'volume';
     const isListed = data?.directories.some(({ path }) => path === use.key) === true;
     return use.writes && (isListed || isBoundVolume(use) || replicasOf(service) !== 1n);

@@ -3,10 +3,10 @@ import {
   type Claimant,
   claimantOfSlot,
   type DataUse,
-  dataUses,
+  declaredTaskData,
   isOnNode,
   isSameData,
-  specDataUses,
+  declaredSpecData,
   writesSharableData,
 } from '../../../../shared/model/data/data.ts';
 import { constraintTest } from '../../../../shared/model/placement/constraints.ts';
@@ -60,7 +60,7 @@ function writtenData(view: View, node: Node | undefined): readonly DataUse[] {
     if (!writesSharableData(service.spec.task)) return [];
     const rows = view.tasks.byService(service.id);
     if (rows.length === 0 && isRun(service.spec.annotations))
-      return dataUses(claimantOfSlot(service, 0));
+      return declaredTaskData(claimantOfSlot(service, 0));
     return rows
       .filter(isLive)
       .flatMap((row) => writtenBy(row).filter(({ kind }) => kind === 'remote' || isNear(row)));
@@ -81,7 +81,7 @@ function untracked(mount: Mount): Mount {
 function ownerOf(view: View, service: Service): { owner: Claimant; node: Node | undefined } {
   const { mode } = service.spec;
   const [holder] = [...holderSlotsOf(view, service), ...bindHolderSlotsOf(view, service)];
-  const hasData = specDataUses(service.spec).some(isOnNode);
+  const hasData = declaredSpecData(service.spec).some(isOnNode);
   const [last] = newestFirst(hasData ? view.tasks.byService(service.id) : [])
     .filter((row) => hasStarted(row) && row.slot === (holder ?? row.slot))
     .toSorted((a, b) => a.slot - b.slot || Number(isLive(b)) - Number(isLive(a)));
@@ -104,7 +104,7 @@ function ownerOf(view: View, service: Service): { owner: Claimant; node: Node | 
  * service with a route and another one both write to it, as with uploads.
  */
 export function writesOnlySharedFiles(view: View, { spec }: Service): boolean {
-  const written = specDataUses(spec).filter(({ writes }) => writes);
+  const written = declaredSpecData(spec).filter(({ writes }) => writes);
   if (!sharesData(spec) || written.length === 0) return false;
   const servers = Array.from(view.services.all(), (each) => each.spec).filter(
     (each) => !isJob(each),
@@ -112,7 +112,7 @@ export function writesOnlySharedFiles(view: View, { spec }: Service): boolean {
   return written.every((use) => {
     if (mayOverlap(spec, use, spec.update, policyOf(view, use))) return true;
     const writers = servers.filter((other) =>
-      specDataUses(other).some((each) => each.writes && isSameData(each, use)),
+      declaredSpecData(other).some((each) => each.writes && isSameData(each, use)),
     );
     return (
       writers.length > 1 &&

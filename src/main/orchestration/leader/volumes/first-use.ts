@@ -1,5 +1,9 @@
 /** The data on which a task would be the first to start (FOR1). */
-import { type DataUse, dataUses, writesSharableData } from '../../../../shared/model/data/data.ts';
+import {
+  type DataUse,
+  declaredTaskData,
+  writesSharableData,
+} from '../../../../shared/model/data/data.ts';
 import { hasStarted } from './evidence.ts';
 import { rowsOf } from '../rows.ts';
 import type { TaskRow, View } from '../../../cluster/store/view.ts';
@@ -21,7 +25,7 @@ export function firstUsesOf(view: View, row: TaskRow): readonly DataUse[] {
       nodeId === '' || kind === 'remote' || isSameMachine(view, nodeId, id);
     const hasWritten = (other: TaskRow): boolean =>
       isHere(other.nodeId) &&
-      dataUses(claimantOf(other)).some((use) => use.writes && use.key === key);
+      declaredTaskData(claimantOf(other)).some((use) => use.writes && use.key === key);
     return (
       !started.some(hasWritten) &&
       !recordsAt(view, key).some(({ isUsed, home }) => isUsed && isHere(home?.nodeId))

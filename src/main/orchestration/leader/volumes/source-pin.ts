@@ -8,7 +8,7 @@ import type { Write } from '../../../cluster/store/controller.ts';
 import type { Transaction } from '../../../cluster/store/transaction.ts';
 import type { TaskRow, View } from '../../../cluster/store/view.ts';
 import { claimantOf } from '../../../workloads/volumes/bindings.ts';
-import { dataUses } from '../../../../shared/model/data/data.ts';
+import { declaredTaskData } from '../../../../shared/model/data/data.ts';
 import {
   candidatesOf,
   createsOnOwnNode,
@@ -158,7 +158,7 @@ export function noteStartedSources(
         (row) =>
           row.serviceId === id &&
           hasStarted(row) &&
-          dataUses(claimantOf(row)).some(({ key }) => key === path),
+          declaredTaskData(claimantOf(row)).some(({ key }) => key === path),
       );
   const begun = recorded.filter(hasBegun);
   if (begun.length === 0) return undefined;

@@ -1,6 +1,10 @@
 /** Matches the data of services with the containers that nodes have reported (FOR2, FOR3). */
 import { constraintTest } from '../../../../shared/model/placement/constraints.ts';
-import { type Claimant, type DataUse, specDataUses } from '../../../../shared/model/data/data.ts';
+import {
+  type Claimant,
+  type DataUse,
+  declaredSpecData,
+} from '../../../../shared/model/data/data.ts';
 import {
   foreignWriterText,
   sharesWrites,
@@ -63,7 +67,7 @@ function tasksNear(view: View, containers: readonly PlacedContainer[]): readonly
     .flatMap(({ id }) => view.tasks.byNode(id));
   if (!containers.some(({ mounts }) => mounts.some(({ kind }) => kind === 'remote'))) return local;
   const remote = [...view.services.all()]
-    .filter(({ spec }) => specDataUses(spec).some(isClusterWide))
+    .filter(({ spec }) => declaredSpecData(spec).some(isClusterWide))
     .flatMap(({ id }) => view.tasks.byService(id));
   return [...local, ...remote];
 }

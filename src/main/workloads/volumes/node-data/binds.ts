@@ -4,7 +4,7 @@ import { replicasShare } from '../../../../shared/model/data/data-sharing.ts';
 import {
   type Claimant,
   claimantOfSlot,
-  dataUses,
+  declaredTaskData,
   isWithin,
 } from '../../../../shared/model/data/data.ts';
 import { cleanPath } from '../../../../shared/model/tasks/docker-socket.ts';
@@ -53,7 +53,7 @@ export const bindsOf = (view: View, claimant: Claimant): readonly Bind[] =>
 
 /** Also those that the task shares with the slot that keeps them. */
 export function allBindsOf(view: View, claimant: Claimant): readonly Bind[] {
-  const uses = dataUses(claimant).filter(({ kind }) => kind === 'directory');
+  const uses = declaredTaskData(claimant).filter(({ kind }) => kind === 'directory');
   const service = uses.length === 0 ? undefined : view.services.get(claimant.serviceId);
   if (service === undefined || isRun(service.spec.annotations)) return NONE;
   const { slot } = claimant;

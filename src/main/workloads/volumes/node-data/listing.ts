@@ -1,5 +1,5 @@
 /** The data that services keep outside named volumes, for the warnings of commands. */
-import { claimantOfSlot, dataUses, isWithin } from '../../../../shared/model/data/data.ts';
+import { claimantOfSlot, declaredTaskData, isWithin } from '../../../../shared/model/data/data.ts';
 import { bindModeOf, protectionText } from '../../../../shared/model/data/node-data.ts';
 import {
   type AnonymousVolume,
@@ -147,7 +147,7 @@ export function nestedVolumeCause(
 }
 
 function outerMountOf(service: Service, target: string): string {
-  const [outer] = dataUses(claimantOfSlot(service, 1))
+  const [outer] = declaredTaskData(claimantOfSlot(service, 1))
     .filter((use) => use.kind !== 'anonymous' && isWithin(target, use.target))
     .toSorted((a, b) => b.target.length - a.target.length);
   return outer?.name ?? '';

@@ -6,7 +6,11 @@ import {
   keepsReplicasApart,
   replicasShare,
 } from '../../../../shared/model/data/data-sharing.ts';
-import { claimantOfSlot, type Claimant, dataUses } from '../../../../shared/model/data/data.ts';
+import {
+  claimantOfSlot,
+  type Claimant,
+  declaredTaskData,
+} from '../../../../shared/model/data/data.ts';
 import { hasMountLabel, mountLabel } from '../../../../shared/model/data/mount-labels.ts';
 import { bindModeOf } from '../../../../shared/model/data/node-data.ts';
 import { stackOf } from '../../../../shared/stack/labels.ts';
@@ -43,7 +47,7 @@ export const locatesSources = ({ annotations }: ServiceSpec): boolean =>
   hasComposeDefaults(annotations) || hasMountLabel(annotations.labels, 'createPath');
 
 export function ownSources(view: View, { id, spec }: Owner, task: Claimant): readonly Source[] {
-  const directories = dataUses(task).filter(
+  const directories = declaredTaskData(task).filter(
     ({ kind, scope }) => kind === 'directory' && scope !== 'node' && scope !== 'task',
   );
   if (directories.length === 0) return [];

@@ -21,7 +21,7 @@ import {
   dataText,
   type DataUse,
   isOnNode,
-  specDataUses,
+  declaredSpecData,
   writesSharableData,
 } from '../../../model/data/data.ts';
 import { constraintsOfAll } from '../../../model/data/stack-copies.ts';
@@ -94,7 +94,7 @@ export class DataDefaults {
     const { others = [], pending = [] } = desired.selection ?? {};
     const services = [...desired.services, ...others, ...pending];
     this.#stack = new StackPlacement(draft, services, this.#modes);
-    const uses = services.flatMap((spec) => specDataUses(spec));
+    const uses = services.flatMap((spec) => declaredSpecData(spec));
     this.#written = new Set(uses.filter(writesOnNode).map(({ key }) => key));
     if (desired.owner.label !== DOCKER_LABEL) return;
     const sharing = services.filter((spec) => this.#mayShare(spec));
@@ -219,7 +219,7 @@ export class DataDefaults {
     const mayBeSplit =
       stored !== undefined &&
       concurrencyOf(startedSpec(stored)) > 1 &&
-      specDataUses(stored).some(writesOnNode);
+      declaredSpecData(stored).some(writesOnNode);
     const { managers } = this.#draft.current;
     return (
       !mayBeSplit &&
@@ -239,7 +239,7 @@ export class DataDefaults {
   }
 
   #sharedBy(spec: ServiceSpec): readonly DataUse[] {
-    return specDataUses(spec).filter(
+    return declaredSpecData(spec).filter(
       (use) => connectsServices(use) && replicasShare(spec, use, this.#modes.get(use.key)),
     );
   }
@@ -311,7 +311,7 @@ export class DataDefaults {
   #replicaLines(spec: ServiceSpec): readonly string[] {
     if (concurrencyOf(spec) <= 1 || this.#draft.desired.owner.label !== DOCKER_LABEL) return [];
     const shared = new Set(this.#sharedBy(spec).map(({ key }) => key));
-    const lines = specDataUses(spec).flatMap((use) => {
+    const lines = declaredSpecData(spec).flatMap((use) => {
       const isFile = use.kind === 'file';
       if (!(isFile || this.#written.has(use.key)) || use.scope !== 'service') return [];
       return shared.has(use.key)
@@ -322,4 +322,5 @@ export class DataDefaults {
   }
 }
 
-const keysOf = (spec: ServiceSpec): readonly string[] => specDataUses(spec).map(({ key }) => key);
+const keysOf = (spec: ServiceSpec): readonly string[] =>
+  declaredSpecData(spec).map(({ key }) => key);

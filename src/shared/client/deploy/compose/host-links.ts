@@ -4,7 +4,7 @@ import { hasComposeDefaults } from '../../../model/compose-defaults.ts';
 import { constraintTest } from '../../../model/placement/constraints.ts';
 import { isTmpfsVolume, needsOneHost, volumeSourcesOf } from '../../../model/data/data-groups.ts';
 import { concurrencyOf, keepsReplicasApart } from '../../../model/data/data-sharing.ts';
-import { type DataUse, isOnNode, specDataUses } from '../../../model/data/data.ts';
+import { type DataUse, isOnNode, declaredSpecData } from '../../../model/data/data.ts';
 import { joinsOf, OWN_CONSTRAINT } from '../../../model/tasks/host-access.ts';
 import { containerOf } from '../../../spec/edit.ts';
 import { DOCKER_LABEL } from '../../../stack/labels.ts';
@@ -76,7 +76,7 @@ function* linksAmong(specs: readonly ServiceSpec[], draft: Draft): Iterable<Host
     }
   }
   const mounts = specs.flatMap((spec) =>
-    specDataUses(spec)
+    declaredSpecData(spec)
       .filter(isTmpfsVolume)
       .map(({ name }) => ({ name, spec })),
   );
@@ -151,7 +151,7 @@ export function whyApart(group: readonly ServiceSpec[], { current }: Draft): str
     return 'no node meets all their constraints; change those';
   const homes = group.flatMap((spec) => {
     const stored = current.services.find((service) => nameOf(service) === nameIn(spec));
-    if (stored === undefined || !specDataUses(stored.spec).some(holdsOnNode)) return [];
+    if (stored === undefined || !declaredSpecData(stored.spec).some(holdsOnNode)) return [];
     const ids = current.taskNodes?.get(stored.id) ?? [];
     // A service whose own constraints have changed takes its volumes along.
     return current.nodes

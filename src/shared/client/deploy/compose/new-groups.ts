@@ -1,7 +1,7 @@
 /** Plans services that must run on one node as one unit, when none of them exists yet (DATA24, DATA25). */
 import { isJob } from '../../../model/checks/service-checks.ts';
 import { concurrencyOf } from '../../../model/data/data-sharing.ts';
-import { specDataUses } from '../../../model/data/data.ts';
+import { declaredSpecData } from '../../../model/data/data.ts';
 import { constraintsOfAll } from '../../../model/data/stack-copies.ts';
 import { needsOf } from '../../../model/depends-on.ts';
 import { constraintTest } from '../../../model/placement/constraints.ts';
@@ -23,7 +23,7 @@ const shareOf = (spec: ServiceSpec, amount: Amount): number =>
 /** Only for several tasks with Compose's defaults. A stack that was removed has run before if its volumes are still there. */
 export function isNewGroup(group: Group, { current }: Draft): boolean {
   const names = new Set(group.map(nameIn));
-  const keys = new Set(group.flatMap((spec) => specDataUses(spec)).map(({ key }) => key));
+  const keys = new Set(group.flatMap((spec) => declaredSpecData(spec)).map(({ key }) => key));
   return (
     group.reduce((tasks, spec) => tasks + concurrencyOf(spec), 0) > 1 &&
     group.every((spec) => getsComposeDefaults(spec, undefined, current.managers)) &&

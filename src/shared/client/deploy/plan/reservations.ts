@@ -1,7 +1,7 @@
 /** Finds the running services whose raised reservations fit no node. An update would stop their tasks in vain (RLS32). */
 import { deepEqual } from '../../../kit/deep-equal.ts';
 import { hasComposeDefaults } from '../../../model/compose-defaults.ts';
-import { isOnNode, specDataUses } from '../../../model/data/data.ts';
+import { isOnNode, declaredSpecData } from '../../../model/data/data.ts';
 import { AMOUNTS, amountText, reserved } from '../../../model/placement/reserved.ts';
 import { isUp } from '../../../model/tasks/task-condition.ts';
 import { stackOf } from '../../../stack/labels.ts';
@@ -76,7 +76,7 @@ export async function readOversized(
   return raised.flatMap(({ id, spec }) => {
     const own = nodes.filter((node) => serviceIdsOn(node).includes(id));
     const staysWithData =
-      specDataUses(spec).some((use) => use.writes && isOnNode(use)) &&
+      declaredSpecData(spec).some((use) => use.writes && isOnNode(use)) &&
       deepEqual(spec.task.placement?.constraints, planned.get(id)?.task.placement?.constraints);
     const usable = staysWithData ? own : nodes;
     const shortages = usable.flatMap((node) => shortageOn(node, id) ?? []);

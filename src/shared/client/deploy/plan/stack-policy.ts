@@ -2,7 +2,7 @@
 import { deepEqual } from '../../../kit/deep-equal.ts';
 import { singleLine } from '../../../kit/message-lines.ts';
 import { hasHooks } from '../../../model/backups/backup-hooks.ts';
-import { type DataUse, dataText, specDataUses } from '../../../model/data/data.ts';
+import { type DataUse, dataText, declaredSpecData } from '../../../model/data/data.ts';
 import { ANONYMOUS, bindModeOf } from '../../../model/data/node-data.ts';
 import { inherits, type StackPolicy, stackPolicyName } from '../../../model/data/stack-policy.ts';
 import {
@@ -63,7 +63,7 @@ function whyMissed(
 
 function* missedData(draft: Draft): Iterable<string> {
   for (const spec of draft.desired.services) {
-    for (const use of specDataUses(spec)) {
+    for (const use of declaredSpecData(spec)) {
       const why = use.writes ? whyMissed(draft, spec, use) : undefined;
       if (why !== undefined)
         yield `the stack's backups and copies do not include ${dataText(use)}: ${why}`;

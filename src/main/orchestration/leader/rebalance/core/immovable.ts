@@ -4,7 +4,7 @@ import {
   type DataUse,
   hostPathOf,
   isNamedVolume,
-  specDataUses,
+  declaredSpecData,
 } from '../../../../../shared/model/data/data.ts';
 import { mountsOf } from '../../../../../shared/model/tasks/docker-socket.ts';
 import { hostNeedsOf } from '../../../../../shared/model/placement/host-needs.ts';
@@ -69,7 +69,7 @@ function dataOf(spec: ServiceSpec): Hindrance | undefined {
   );
   if (path !== undefined)
     return { code: 'bind-mount', reason: `it mounts ${path}, which may differ on another host` };
-  return specDataUses(spec).flatMap((use) => hindranceOfUse(spec, use) ?? [])[0];
+  return declaredSpecData(spec).flatMap((use) => hindranceOfUse(spec, use) ?? [])[0];
 }
 
 function hindranceOfUse(spec: ServiceSpec, use: DataUse): Hindrance | undefined {

@@ -4,7 +4,7 @@ import { call } from '../../../../../shared/host/docker/calls.ts';
 import { listRunning } from '../../../../../shared/host/docker/list-running.ts';
 import type { Cancellation } from '../../../../../shared/host/tasks/cancellation.ts';
 import { COMPANION } from '../../../../../shared/model/nodes/companion.ts';
-import { type DataUse, dataUses } from '../../../../../shared/model/data/data.ts';
+import { type DataUse, declaredTaskData } from '../../../../../shared/model/data/data.ts';
 import { REPORTED_CONTAINERS_MAX, sharesWrites } from '../../../../../shared/stack/foreign-data.ts';
 import { TASK_ID_LABEL } from '../../../../../shared/model/names.ts';
 import { MOUNT_REPORT_LIMITS, ANONYMOUS } from '../../../../../shared/model/data/node-data.ts';
@@ -21,7 +21,7 @@ const SERVICE_LABEL = 'com.docker.compose.service';
 
 /** @param mounts without templates */
 export const usesOfMounts = (mounts: readonly Init<Mount>[]): readonly DataUse[] =>
-  dataUses(Task.create({ spec: { runtime: { case: 'container', value: { mounts } } } }));
+  declaredTaskData(Task.create({ spec: { runtime: { case: 'container', value: { mounts } } } }));
 
 /** The data behind one of the engine's volumes. */
 export function useOfVolume(
