@@ -1,5 +1,4 @@
 /** The leader's part of `stack rm --volumes`. A record stays until its data is gone, so the call can be repeated (VAPI74). */
-import { setTimeout as sleep } from 'node:timers/promises';
 import { nodeNames } from '../../../shared/client/diagnosis/diagnosis.ts';
 import { hasMountAbility } from '../../../shared/model/data/mount-labels.ts';
 import { ANONYMOUS } from '../../../shared/model/data/node-data.ts';
@@ -17,6 +16,7 @@ import {
   RemoveStackDataResponse,
 } from '../../../shared/wire/gen/volumes.ts';
 import type { VolumeRecord } from '../../../shared/wire/gen/volume_records.ts';
+import { realClock } from '../../cluster/rpc/cluster.ts';
 import type { Stored } from '../../cluster/store/record-kind.ts';
 import type { View } from '../../cluster/store/view.ts';
 import { removeUnused, unusedImagesOf } from '../images/retention.ts';
@@ -107,10 +107,10 @@ class StackRemoval {
 
   /** Resolves with false after the timeout. */
   async #until(isDone: (view: View) => boolean, timeoutMs: number): Promise<boolean> {
-    const endMs = performance.now() + timeoutMs;
-    while (!this.#context.store.view(isDone)) {
-      if (performance.now() >= endMs) return false;
-      await sleep(POLL_MS, undefined, { signal: this.#signal });
+    const { store, sleep = realClock.sleep } = this.#context;
+    for (let waitedMs = 0; !store.view(isDone); waitedMs += POLL_MS) {
+      if (waitedMs >= timeoutMs) return false;
+      await sleep(POLL_MS, this.#signal);
     }
     return true;
   }
