@@ -113,7 +113,13 @@ describe('volume jobs', { skip: whyNoCopies(), concurrency: true }, () => {
 
   test('[VND52] a node reports what its directories hold, and changes none that the history does not account for', async (t) => {
     const { a, b, path, copy } = await twoNodes(t);
-    const stamp = { nodeId: 'b', number: 5, runId: 'run', epoch: 1 };
+    const stamp = {
+      nodeId: 'b',
+      number: 5,
+      runId: 'run',
+      epoch: 1,
+      startedAt: { seconds: 7, nanos: 0 },
+    };
     writeFileSync(join(path, 'file'), 'newer');
     const { received } = await transfer(a, b, CAPTURE, { stamp, history: historyOf(4) });
     const [held] = await heldCopies(b.engine.directory);

@@ -1,6 +1,7 @@
 /** The file beside the `_data` of an engine volume `NAME.skein-ID`, which says what that holds. */
 import { dirname, join } from 'node:path';
 import * as v from 'valibot';
+import { CopyStamp } from '../../wire/gen/volume_records.ts';
 import { readText } from '../files.ts';
 
 export const stateFileOf = (dataPath: string): string => join(dirname(dataPath), 'skein-copy.json');
@@ -11,7 +12,16 @@ const State = v.object({
   capturedAtMs: v.optional(v.number()),
   /** Of a standby copy, unless an older version took part. */
   stamp: v.optional(
-    v.object({ nodeId: v.string(), number: v.number(), runId: v.string(), epoch: v.number() }),
+    v.pipe(
+      v.object({
+        nodeId: v.string(),
+        number: v.number(),
+        runId: v.string(),
+        epoch: v.number(),
+        startedAt: v.optional(v.object({ seconds: v.number(), nanos: v.number() })),
+      }),
+      v.transform((stamp) => CopyStamp.create(stamp)),
+    ),
   ),
   bytes: v.optional(v.number()),
   /** Identifies the sender's baseline of the last pass that succeeded. */

@@ -4080,6 +4080,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['data_at', 'dataAt', 3, 'google.protobuf.Timestamp', 'optional'],
     ['at', 'at', 4, 'google.protobuf.Timestamp', 'optional'],
     ['backup_at', 'backupAt', 5, 'google.protobuf.Timestamp', 'optional'],
+    ['position', 'position', 6, 'skein.v1.DataPosition', 'optional'],
   ],
   'skein.v1.VolumeOperation': [
     ['id', 'id', 1, 'string', 'optional'],
@@ -4110,6 +4111,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['part', 'part', 160, 'uint32', 'optional'],
     ['other_names', 'otherNames', 161, 'string', 'repeated'],
     ['stack', 'stack', 162, 'string', 'optional'],
+    ['position', 'position', 210, 'skein.v1.DataPosition', 'optional'],
   ],
   'skein.v1.UnconfirmedPlace': [
     ['since', 'since', 1, 'google.protobuf.Timestamp', 'optional'],
@@ -4155,11 +4157,20 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['verified', 'verified', 8, 'bool', 'optional'],
     ['epoch', 'epoch', 9, 'uint64', 'optional'],
     ['previous', 'previous', 45, 'skein.v1.PreviousCopy', 'optional'],
+    ['position', 'position', 46, 'skein.v1.DataPosition', 'optional'],
+  ],
+  'skein.v1.DataPosition': [
+    ['epoch', 'epoch', 1, 'uint64', 'optional'],
+    ['earliest', 'earliest', 2, 'google.protobuf.Timestamp', 'optional'],
+    ['latest', 'latest', 3, 'google.protobuf.Timestamp', 'optional'],
+    ['is_copy', 'isCopy', 4, 'bool', 'optional'],
+    ['is_of_lost_history', 'isOfLostHistory', 5, 'bool', 'optional'],
   ],
   'skein.v1.PreviousCopy': [
     ['captured_at', 'capturedAt', 1, 'google.protobuf.Timestamp', 'optional'],
     ['bytes', 'bytes', 2, 'uint64', 'optional'],
     ['epoch', 'epoch', 3, 'uint64', 'optional'],
+    ['position', 'position', 4, 'skein.v1.DataPosition', 'optional'],
   ],
   'skein.v1.VolumeCopyRun': [
     ['id', 'id', 1, 'string', 'optional'],
@@ -4169,6 +4180,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['target_address', 'targetAddress', 5, 'string', 'optional'],
     ['epoch', 'epoch', 6, 'uint64', 'optional'],
     ['bytes', 'bytes', 7, 'uint64', 'optional'],
+    ['started_at', 'startedAt', 8, 'google.protobuf.Timestamp', 'optional'],
     ['storage', 'storage', 140, 'skein.v1.VolumeStorage', 'optional'],
   ],
   'skein.v1.CopyHistory': [
@@ -4186,6 +4198,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['number', 'number', 2, 'uint64', 'optional'],
     ['run_id', 'runId', 3, 'string', 'optional'],
     ['epoch', 'epoch', 4, 'uint64', 'optional'],
+    ['started_at', 'startedAt', 5, 'google.protobuf.Timestamp', 'optional'],
   ],
   'skein.v1.VolumeFailure': [
     ['error', 'error', 1, 'string', 'optional'],
@@ -4204,6 +4217,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['round', 'round', 8, 'uint32', 'optional'],
     ['replaced_by', 'replacedBy', 9, 'google.protobuf.Timestamp', 'optional'],
     ['written_at', 'writtenAt', 10, 'google.protobuf.Timestamp', 'optional'],
+    ['position', 'position', 11, 'skein.v1.DataPosition', 'optional'],
   ],
   'skein.v1.VolumeDiscard': [
     ['node_id', 'nodeId', 1, 'string', 'optional'],
@@ -4444,6 +4458,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['unverified', 'unverified', 6, 'bool', 'optional'],
     ['start_problem', 'startProblem', 45, 'string', 'optional'],
     ['lost_migrations', 'lostMigrations', 60, 'string', 'repeated'],
+    ['positions', 'positions', 61, 'map<string,skein.v1.DataPosition>', 'map'],
   ],
   'skein.v1.DrainVolumesRequest': [
     ['node_id', 'nodeId', 1, 'string', 'optional'],

@@ -961,9 +961,10 @@ export type AutomaticFailover = {
   readonly dataAt: Timestamp | undefined;
   readonly at: Timestamp | undefined;
   readonly backupAt: Timestamp | undefined;
+  readonly position: DataPosition | undefined;
 };
 
-const KNOWN_AutomaticFailover: ReadonlySet<number> = new Set([1, 2, 3, 4, 5]);
+const KNOWN_AutomaticFailover: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6]);
 export const AutomaticFailover: Codec<AutomaticFailover> = {
   name: 'skein.v1.AutomaticFailover',
   create(init: Init<AutomaticFailover> = {}): AutomaticFailover {
@@ -973,12 +974,19 @@ export const AutomaticFailover: Codec<AutomaticFailover> = {
       dataAt: init.dataAt === undefined ? undefined : Timestamp.create(init.dataAt),
       at: init.at === undefined ? undefined : Timestamp.create(init.at),
       backupAt: init.backupAt === undefined ? undefined : Timestamp.create(init.backupAt),
+      position: init.position === undefined ? undefined : DataPosition.create(init.position),
     };
   },
   encode: (message) => encodeWith(AutomaticFailover.write, message),
   decode: (bytes) => decodeWith('skein.v1.AutomaticFailover', AutomaticFailover.read, bytes),
   write(w: Writer, m: AutomaticFailover): void {
     let mark = 0;
+    if (m.position !== undefined) {
+      mark = w.length;
+      DataPosition.write(w, m.position);
+      w.close(mark);
+      w.varint(50);
+    }
     if (m.backupAt !== undefined) {
       mark = w.length;
       Timestamp.write(w, m.backupAt);
@@ -1017,6 +1025,7 @@ export const AutomaticFailover: Codec<AutomaticFailover> = {
     let _dataAt: Timestamp | undefined;
     let _at: Timestamp | undefined;
     let _backupAt: Timestamp | undefined;
+    let _position: DataPosition | undefined;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -1040,6 +1049,10 @@ export const AutomaticFailover: Codec<AutomaticFailover> = {
           _backupAt = Timestamp.read(r, (inner = r.nested(end)));
           r.leave(inner);
           break;
+        case 50:
+          _position = DataPosition.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
         default:
           r.skip(tag, KNOWN_AutomaticFailover);
       }
@@ -1050,6 +1063,7 @@ export const AutomaticFailover: Codec<AutomaticFailover> = {
       dataAt: _dataAt,
       at: _at,
       backupAt: _backupAt,
+      position: _position,
     };
   },
 };
@@ -1083,11 +1097,12 @@ export type VolumeOperation = {
   readonly part: number;
   readonly otherNames: readonly string[];
   readonly stack: string;
+  readonly position: DataPosition | undefined;
 };
 
 const KNOWN_VolumeOperation: ReadonlySet<number> = new Set([
   1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 30, 140, 141, 160,
-  161, 162,
+  161, 162, 210,
 ]);
 export const VolumeOperation: Codec<VolumeOperation> = {
   name: 'skein.v1.VolumeOperation',
@@ -1121,12 +1136,19 @@ export const VolumeOperation: Codec<VolumeOperation> = {
       part: init.part ?? 0,
       otherNames: [...(init.otherNames ?? [])],
       stack: init.stack ?? '',
+      position: init.position === undefined ? undefined : DataPosition.create(init.position),
     };
   },
   encode: (message) => encodeWith(VolumeOperation.write, message),
   decode: (bytes) => decodeWith('skein.v1.VolumeOperation', VolumeOperation.read, bytes),
   write(w: Writer, m: VolumeOperation): void {
     let mark = 0;
+    if (m.position !== undefined) {
+      mark = w.length;
+      DataPosition.write(w, m.position);
+      w.close(mark);
+      w.varint(1682);
+    }
     if (m.stack !== '') {
       w.string(m.stack);
       w.varint(1298);
@@ -1288,6 +1310,7 @@ export const VolumeOperation: Codec<VolumeOperation> = {
     let _part: number = 0;
     const _otherNames: string[] = [];
     let _stack: string = '';
+    let _position: DataPosition | undefined;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -1384,6 +1407,10 @@ export const VolumeOperation: Codec<VolumeOperation> = {
         case 1298:
           _stack = r.string();
           break;
+        case 1682:
+          _position = DataPosition.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
         default:
           r.skip(tag, KNOWN_VolumeOperation);
       }
@@ -1417,6 +1444,7 @@ export const VolumeOperation: Codec<VolumeOperation> = {
       part: _part,
       otherNames: _otherNames,
       stack: _stack,
+      position: _position,
     };
   },
 };
@@ -1844,9 +1872,10 @@ export type VolumeStandby = {
   readonly verified: boolean;
   readonly epoch: number;
   readonly previous: PreviousCopy | undefined;
+  readonly position: DataPosition | undefined;
 };
 
-const KNOWN_VolumeStandby: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8, 9, 45]);
+const KNOWN_VolumeStandby: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8, 9, 45, 46]);
 export const VolumeStandby: Codec<VolumeStandby> = {
   name: 'skein.v1.VolumeStandby',
   create(init: Init<VolumeStandby> = {}): VolumeStandby {
@@ -1862,12 +1891,19 @@ export const VolumeStandby: Codec<VolumeStandby> = {
       verified: init.verified ?? false,
       epoch: init.epoch ?? 0,
       previous: init.previous === undefined ? undefined : PreviousCopy.create(init.previous),
+      position: init.position === undefined ? undefined : DataPosition.create(init.position),
     };
   },
   encode: (message) => encodeWith(VolumeStandby.write, message),
   decode: (bytes) => decodeWith('skein.v1.VolumeStandby', VolumeStandby.read, bytes),
   write(w: Writer, m: VolumeStandby): void {
     let mark = 0;
+    if (m.position !== undefined) {
+      mark = w.length;
+      DataPosition.write(w, m.position);
+      w.close(mark);
+      w.varint(370);
+    }
     if (m.previous !== undefined) {
       mark = w.length;
       PreviousCopy.write(w, m.previous);
@@ -1931,6 +1967,7 @@ export const VolumeStandby: Codec<VolumeStandby> = {
     let _verified: boolean = false;
     let _epoch: number = 0;
     let _previous: PreviousCopy | undefined;
+    let _position: DataPosition | undefined;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -1969,6 +2006,10 @@ export const VolumeStandby: Codec<VolumeStandby> = {
           _previous = PreviousCopy.read(r, (inner = r.nested(end)));
           r.leave(inner);
           break;
+        case 370:
+          _position = DataPosition.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
         default:
           r.skip(tag, KNOWN_VolumeStandby);
       }
@@ -1984,6 +2025,97 @@ export const VolumeStandby: Codec<VolumeStandby> = {
       verified: _verified,
       epoch: _epoch,
       previous: _previous,
+      position: _position,
+    };
+  },
+};
+
+export type DataPosition = {
+  readonly epoch: number;
+  readonly earliest: Timestamp | undefined;
+  readonly latest: Timestamp | undefined;
+  readonly isCopy: boolean;
+  readonly isOfLostHistory: boolean;
+};
+
+const KNOWN_DataPosition: ReadonlySet<number> = new Set([1, 2, 3, 4, 5]);
+export const DataPosition: Codec<DataPosition> = {
+  name: 'skein.v1.DataPosition',
+  create(init: Init<DataPosition> = {}): DataPosition {
+    return {
+      epoch: init.epoch ?? 0,
+      earliest: init.earliest === undefined ? undefined : Timestamp.create(init.earliest),
+      latest: init.latest === undefined ? undefined : Timestamp.create(init.latest),
+      isCopy: init.isCopy ?? false,
+      isOfLostHistory: init.isOfLostHistory ?? false,
+    };
+  },
+  encode: (message) => encodeWith(DataPosition.write, message),
+  decode: (bytes) => decodeWith('skein.v1.DataPosition', DataPosition.read, bytes),
+  write(w: Writer, m: DataPosition): void {
+    let mark = 0;
+    if (m.isOfLostHistory !== false) {
+      w.bool(m.isOfLostHistory);
+      w.varint(40);
+    }
+    if (m.isCopy !== false) {
+      w.bool(m.isCopy);
+      w.varint(32);
+    }
+    if (m.latest !== undefined) {
+      mark = w.length;
+      Timestamp.write(w, m.latest);
+      w.close(mark);
+      w.varint(26);
+    }
+    if (m.earliest !== undefined) {
+      mark = w.length;
+      Timestamp.write(w, m.earliest);
+      w.close(mark);
+      w.varint(18);
+    }
+    if (m.epoch !== 0) {
+      w.varint(m.epoch);
+      w.varint(8);
+    }
+  },
+  read(r: Reader, end: number): DataPosition {
+    let inner = 0;
+    let _epoch: number = 0;
+    let _earliest: Timestamp | undefined;
+    let _latest: Timestamp | undefined;
+    let _isCopy: boolean = false;
+    let _isOfLostHistory: boolean = false;
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 8:
+          _epoch = r.varint();
+          break;
+        case 18:
+          _earliest = Timestamp.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
+        case 26:
+          _latest = Timestamp.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
+        case 32:
+          _isCopy = r.bool();
+          break;
+        case 40:
+          _isOfLostHistory = r.bool();
+          break;
+        default:
+          r.skip(tag, KNOWN_DataPosition);
+      }
+    }
+    return {
+      epoch: _epoch,
+      earliest: _earliest,
+      latest: _latest,
+      isCopy: _isCopy,
+      isOfLostHistory: _isOfLostHistory,
     };
   },
 };
@@ -1992,9 +2124,10 @@ export type PreviousCopy = {
   readonly capturedAt: Timestamp | undefined;
   readonly bytes: number;
   readonly epoch: number;
+  readonly position: DataPosition | undefined;
 };
 
-const KNOWN_PreviousCopy: ReadonlySet<number> = new Set([1, 2, 3]);
+const KNOWN_PreviousCopy: ReadonlySet<number> = new Set([1, 2, 3, 4]);
 export const PreviousCopy: Codec<PreviousCopy> = {
   name: 'skein.v1.PreviousCopy',
   create(init: Init<PreviousCopy> = {}): PreviousCopy {
@@ -2002,12 +2135,19 @@ export const PreviousCopy: Codec<PreviousCopy> = {
       capturedAt: init.capturedAt === undefined ? undefined : Timestamp.create(init.capturedAt),
       bytes: init.bytes ?? 0,
       epoch: init.epoch ?? 0,
+      position: init.position === undefined ? undefined : DataPosition.create(init.position),
     };
   },
   encode: (message) => encodeWith(PreviousCopy.write, message),
   decode: (bytes) => decodeWith('skein.v1.PreviousCopy', PreviousCopy.read, bytes),
   write(w: Writer, m: PreviousCopy): void {
     let mark = 0;
+    if (m.position !== undefined) {
+      mark = w.length;
+      DataPosition.write(w, m.position);
+      w.close(mark);
+      w.varint(34);
+    }
     if (m.epoch !== 0) {
       w.varint(m.epoch);
       w.varint(24);
@@ -2028,6 +2168,7 @@ export const PreviousCopy: Codec<PreviousCopy> = {
     let _capturedAt: Timestamp | undefined;
     let _bytes: number = 0;
     let _epoch: number = 0;
+    let _position: DataPosition | undefined;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -2041,6 +2182,10 @@ export const PreviousCopy: Codec<PreviousCopy> = {
         case 24:
           _epoch = r.varint();
           break;
+        case 34:
+          _position = DataPosition.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
         default:
           r.skip(tag, KNOWN_PreviousCopy);
       }
@@ -2049,6 +2194,7 @@ export const PreviousCopy: Codec<PreviousCopy> = {
       capturedAt: _capturedAt,
       bytes: _bytes,
       epoch: _epoch,
+      position: _position,
     };
   },
 };
@@ -2061,10 +2207,11 @@ export type VolumeCopyRun = {
   readonly targetAddress: string;
   readonly epoch: number;
   readonly bytes: number;
+  readonly startedAt: Timestamp | undefined;
   readonly storage: VolumeStorage;
 };
 
-const KNOWN_VolumeCopyRun: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 140]);
+const KNOWN_VolumeCopyRun: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8, 140]);
 export const VolumeCopyRun: Codec<VolumeCopyRun> = {
   name: 'skein.v1.VolumeCopyRun',
   create(init: Init<VolumeCopyRun> = {}): VolumeCopyRun {
@@ -2076,6 +2223,7 @@ export const VolumeCopyRun: Codec<VolumeCopyRun> = {
       targetAddress: init.targetAddress ?? '',
       epoch: init.epoch ?? 0,
       bytes: init.bytes ?? 0,
+      startedAt: init.startedAt === undefined ? undefined : Timestamp.create(init.startedAt),
       storage: init.storage ?? 0,
     };
   },
@@ -2086,6 +2234,12 @@ export const VolumeCopyRun: Codec<VolumeCopyRun> = {
     if (m.storage !== 0) {
       w.signed(m.storage);
       w.varint(1120);
+    }
+    if (m.startedAt !== undefined) {
+      mark = w.length;
+      Timestamp.write(w, m.startedAt);
+      w.close(mark);
+      w.varint(66);
     }
     if (m.bytes !== 0) {
       w.varint(m.bytes);
@@ -2129,6 +2283,7 @@ export const VolumeCopyRun: Codec<VolumeCopyRun> = {
     let _targetAddress: string = '';
     let _epoch: number = 0;
     let _bytes: number = 0;
+    let _startedAt: Timestamp | undefined;
     let _storage: VolumeStorage = 0;
     while (r.position < end) {
       const tag = r.tag();
@@ -2156,6 +2311,10 @@ export const VolumeCopyRun: Codec<VolumeCopyRun> = {
         case 56:
           _bytes = r.varint();
           break;
+        case 66:
+          _startedAt = Timestamp.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
         case 1120:
           _storage = r.int32() as VolumeStorage;
           break;
@@ -2171,6 +2330,7 @@ export const VolumeCopyRun: Codec<VolumeCopyRun> = {
       targetAddress: _targetAddress,
       epoch: _epoch,
       bytes: _bytes,
+      startedAt: _startedAt,
       storage: _storage,
     };
   },
@@ -2309,9 +2469,10 @@ export type CopyStamp = {
   readonly number: number;
   readonly runId: string;
   readonly epoch: number;
+  readonly startedAt: Timestamp | undefined;
 };
 
-const KNOWN_CopyStamp: ReadonlySet<number> = new Set([1, 2, 3, 4]);
+const KNOWN_CopyStamp: ReadonlySet<number> = new Set([1, 2, 3, 4, 5]);
 export const CopyStamp: Codec<CopyStamp> = {
   name: 'skein.v1.CopyStamp',
   create(init: Init<CopyStamp> = {}): CopyStamp {
@@ -2320,11 +2481,19 @@ export const CopyStamp: Codec<CopyStamp> = {
       number: init.number ?? 0,
       runId: init.runId ?? '',
       epoch: init.epoch ?? 0,
+      startedAt: init.startedAt === undefined ? undefined : Timestamp.create(init.startedAt),
     };
   },
   encode: (message) => encodeWith(CopyStamp.write, message),
   decode: (bytes) => decodeWith('skein.v1.CopyStamp', CopyStamp.read, bytes),
   write(w: Writer, m: CopyStamp): void {
+    let mark = 0;
+    if (m.startedAt !== undefined) {
+      mark = w.length;
+      Timestamp.write(w, m.startedAt);
+      w.close(mark);
+      w.varint(42);
+    }
     if (m.epoch !== 0) {
       w.varint(m.epoch);
       w.varint(32);
@@ -2343,10 +2512,12 @@ export const CopyStamp: Codec<CopyStamp> = {
     }
   },
   read(r: Reader, end: number): CopyStamp {
+    let inner = 0;
     let _nodeId: string = '';
     let _number: number = 0;
     let _runId: string = '';
     let _epoch: number = 0;
+    let _startedAt: Timestamp | undefined;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -2362,6 +2533,10 @@ export const CopyStamp: Codec<CopyStamp> = {
         case 32:
           _epoch = r.varint();
           break;
+        case 42:
+          _startedAt = Timestamp.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
         default:
           r.skip(tag, KNOWN_CopyStamp);
       }
@@ -2371,6 +2546,7 @@ export const CopyStamp: Codec<CopyStamp> = {
       number: _number,
       runId: _runId,
       epoch: _epoch,
+      startedAt: _startedAt,
     };
   },
 };
@@ -2465,9 +2641,10 @@ export type SetAsideData = {
   readonly round: number;
   readonly replacedBy: Timestamp | undefined;
   readonly writtenAt: Timestamp | undefined;
+  readonly position: DataPosition | undefined;
 };
 
-const KNOWN_SetAsideData: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8, 9, 10]);
+const KNOWN_SetAsideData: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11]);
 export const SetAsideData: Codec<SetAsideData> = {
   name: 'skein.v1.SetAsideData',
   create(init: Init<SetAsideData> = {}): SetAsideData {
@@ -2482,12 +2659,19 @@ export const SetAsideData: Codec<SetAsideData> = {
       round: init.round ?? 0,
       replacedBy: init.replacedBy === undefined ? undefined : Timestamp.create(init.replacedBy),
       writtenAt: init.writtenAt === undefined ? undefined : Timestamp.create(init.writtenAt),
+      position: init.position === undefined ? undefined : DataPosition.create(init.position),
     };
   },
   encode: (message) => encodeWith(SetAsideData.write, message),
   decode: (bytes) => decodeWith('skein.v1.SetAsideData', SetAsideData.read, bytes),
   write(w: Writer, m: SetAsideData): void {
     let mark = 0;
+    if (m.position !== undefined) {
+      mark = w.length;
+      DataPosition.write(w, m.position);
+      w.close(mark);
+      w.varint(90);
+    }
     if (m.writtenAt !== undefined) {
       mark = w.length;
       Timestamp.write(w, m.writtenAt);
@@ -2549,6 +2733,7 @@ export const SetAsideData: Codec<SetAsideData> = {
     let _round: number = 0;
     let _replacedBy: Timestamp | undefined;
     let _writtenAt: Timestamp | undefined;
+    let _position: DataPosition | undefined;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -2586,6 +2771,10 @@ export const SetAsideData: Codec<SetAsideData> = {
           _writtenAt = Timestamp.read(r, (inner = r.nested(end)));
           r.leave(inner);
           break;
+        case 90:
+          _position = DataPosition.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
         default:
           r.skip(tag, KNOWN_SetAsideData);
       }
@@ -2601,6 +2790,7 @@ export const SetAsideData: Codec<SetAsideData> = {
       round: _round,
       replacedBy: _replacedBy,
       writtenAt: _writtenAt,
+      position: _position,
     };
   },
 };

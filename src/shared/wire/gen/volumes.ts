@@ -14,6 +14,7 @@ import { PlannedArchive, SentChanges } from './consequences.ts';
 import { VolumeAbilities, VolumeCaptures, VolumePool, VolumeProgress } from './volume_jobs.ts';
 import {
   AnonymousMount,
+  DataPosition,
   PointSummary,
   RestoreProof,
   StackCoverage,
@@ -2074,9 +2075,10 @@ export type FailOverVolumeResponse = {
   readonly unverified: boolean;
   readonly startProblem: string;
   readonly lostMigrations: readonly string[];
+  readonly positions: Readonly<Record<string, DataPosition>>;
 };
 
-const KNOWN_FailOverVolumeResponse: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 45, 60]);
+const KNOWN_FailOverVolumeResponse: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 45, 60, 61]);
 export const FailOverVolumeResponse: Codec<FailOverVolumeResponse> = {
   name: 'skein.v1.FailOverVolumeResponse',
   create(init: Init<FailOverVolumeResponse> = {}): FailOverVolumeResponse {
@@ -2089,6 +2091,9 @@ export const FailOverVolumeResponse: Codec<FailOverVolumeResponse> = {
       unverified: init.unverified ?? false,
       startProblem: init.startProblem ?? '',
       lostMigrations: [...(init.lostMigrations ?? [])],
+      positions: Object.fromEntries(
+        Object.entries(init.positions ?? {}).map(([k, v]) => [k, DataPosition.create(v)]),
+      ),
     };
   },
   encode: (message) => encodeWith(FailOverVolumeResponse.write, message),
@@ -2096,6 +2101,17 @@ export const FailOverVolumeResponse: Codec<FailOverVolumeResponse> = {
     decodeWith('skein.v1.FailOverVolumeResponse', FailOverVolumeResponse.read, bytes),
   write(w: Writer, m: FailOverVolumeResponse): void {
     let mark = 0;
+    for (const [k, v] of Object.entries(m.positions)) {
+      const entry = w.length;
+      const inner = w.length;
+      DataPosition.write(w, v);
+      w.close(inner);
+      w.varint(18);
+      w.string(k);
+      w.varint(10);
+      w.close(entry);
+      w.varint(490);
+    }
     for (let i = m.lostMigrations.length - 1; i >= 0; i -= 1) {
       w.string(m.lostMigrations[i]!);
       w.varint(482);
@@ -2143,6 +2159,7 @@ export const FailOverVolumeResponse: Codec<FailOverVolumeResponse> = {
     let _unverified: boolean = false;
     let _startProblem: string = '';
     const _lostMigrations: string[] = [];
+    const _positions: Record<string, DataPosition> = {};
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -2172,6 +2189,23 @@ export const FailOverVolumeResponse: Codec<FailOverVolumeResponse> = {
         case 482:
           _lostMigrations.push(r.string());
           break;
+        case 490: {
+          inner = r.nested(end);
+          let k = '';
+          let v: DataPosition = DataPosition.create();
+          while (r.position < inner) {
+            const t = r.tag();
+            if (t === 10) k = r.string();
+            else if (t === 18) {
+              const e = r.nested(inner);
+              v = DataPosition.read(r, e);
+              r.leave(e);
+            } else r.skip(t, ENTRY);
+          }
+          r.leave(inner);
+          setEntry(_positions, k, v);
+          break;
+        }
         default:
           r.skip(tag, KNOWN_FailOverVolumeResponse);
       }
@@ -2185,6 +2219,7 @@ export const FailOverVolumeResponse: Codec<FailOverVolumeResponse> = {
       unverified: _unverified,
       startProblem: _startProblem,
       lostMigrations: _lostMigrations,
+      positions: _positions,
     };
   },
 };

@@ -1,5 +1,6 @@
 /** Compares the copies that nodes really hold with the cluster's records (VMOV55 to VMOV58). */
 import { deepEqual } from '../../../../shared/kit/deep-equal.ts';
+import { positionOfStamp } from '../../../../shared/model/data/data-order.ts';
 import {
   isKnownCopy,
   startedOn,
@@ -46,6 +47,7 @@ const setAsideOf = ({ place, directory, capturedAt: at, bytes, stamp }: Held): S
     at,
     bytes,
     epoch: stamp?.epoch ?? 0,
+    position: { ...positionOfStamp(stamp), isOfLostHistory: true },
     reason: SetAsideDataReason.UNKNOWN_COPY,
   });
 
@@ -182,6 +184,7 @@ function asHeld({ view, reports }: Context, name: string, standby: VolumeStandby
     bytes,
     verified,
     epoch: stamp?.epoch ?? 0,
+    position: positionOfStamp(stamp),
     previous: undefined,
     // The next copy is due.
     triedAt: undefined,

@@ -49,5 +49,6 @@ export function stampOf(view: View, { name, epoch, copyRun }: VolumeRecord): Cop
     copyRun?.target?.nodeId ?? '',
   );
   const runId = runIds.find((id) => id === copyRun?.id);
-  return runId === undefined ? undefined : { nodeId, number: settled + 1, runId, epoch };
+  if (runId === undefined) return undefined;
+  return { nodeId, number: settled + 1, runId, epoch, startedAt: copyRun?.startedAt };
 }

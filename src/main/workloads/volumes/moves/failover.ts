@@ -90,6 +90,7 @@ export function planFailover(view: View, { id, nodeId }: FailOverVolumeRequest):
     names: [...copies.keys()].map(({ value }) => value.name),
     source,
     dataAt: timestampOf(Math.min(...[...copies.values()].map(({ atMs }) => atMs))),
+    positions: {},
     uncopiedNames: lost
       .filter((each) => needed.has(each.id) && !copies.has(each))
       .map(({ value }) => value.name),

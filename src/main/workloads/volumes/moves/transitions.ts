@@ -211,7 +211,14 @@ export function committed(
       failedOver:
         operation.takeoverId === ''
           ? record.failedOver
-          : { from: home, to: target, dataAt: operation.dataAt, at: step.stepAt, backupAt },
+          : {
+              from: home,
+              to: target,
+              dataAt: operation.dataAt,
+              at: step.stepAt,
+              backupAt,
+              position: operation.position,
+            },
       standbys: record.standbys
         .map((each) => (isUsed(each) ? { ...each, directory: '', capturedAt: undefined } : each))
         // Their copies have the data that was replaced, so the next ones are due at once.
