@@ -132,6 +132,29 @@ function stackTest({ store }: Term, stack: string): (recordId: string) => boolea
   });
 }
 
+/** The IDs of the records that the stack's restore points name as their parts. */
+const partsOf = (stack: string, backups: readonly VolumeBackup[]): ReadonlySet<string> =>
+  new Set(
+    backups.flatMap(({ point }) =>
+      point?.stack === stack ? point.parts.map(({ recordId }) => recordId) : [],
+    ),
+  );
+
+/**
+ * A point keeps its parts when a volume leaves the stack, as an external one does when the stack is removed (BAK83).
+ * @param parts is called when the stack's own repositories have been read
+ */
+function* repositoriesToRead(
+  found: readonly Found[],
+  mayHaveStack: (found: Found) => boolean,
+  parts: () => ReadonlySet<string>,
+): Iterable<Found> {
+  const own = found.filter(mayHaveStack);
+  yield* own;
+  const named = parts();
+  yield* found.filter((each) => !own.includes(each) && named.has(each.recordId));
+}
+
 /** BAK71. The snapshots of version 0.4 do not name their cluster. */
 function isOfOtherCluster(
   { store, clusterId }: Term,
@@ -160,11 +183,10 @@ export async function listBackups(
   const { found, unread } = await repositoriesOf(term, selector, signal);
   const { stack } = selector;
   const isOfStack = stackTest(term, stack);
-  for (const each of found) {
+  const mayHaveStack = (each: Found): boolean =>
+    isOfStack(each.recordId) ?? !term.store.view((view) => term.stacks.lacks(view, each, stack));
+  for (const each of repositoriesToRead(found, mayHaveStack, () => partsOf(stack, listed))) {
     const { access, isForeign, target, name, recordId } = each;
-    const lacksStack = (): boolean =>
-      term.store.view((view) => term.stacks.lacks(view, each, stack));
-    if (!(isOfStack(recordId) ?? !lacksStack())) continue;
     try {
       const repository = await term.open(access, signal);
       const snapshots = await readSnapshots(
@@ -199,7 +221,7 @@ export async function listBackups(
     }
   }
   const backups = listed
-    .filter(({ recordId, point }) => isOfStack(recordId) ?? point?.stack === stack)
+    .filter(({ recordId, point }) => isOfStack(recordId) === true || point?.stack === stack)
     // The leader's clock never goes back, unlike that of the node that made the snapshot.
     .toSorted((a, b) => millisOf(dataTimeOf(a)) - millisOf(dataTimeOf(b)));
   // A target that the volume does not use must not stop the restore of a backup that was found.

@@ -8,7 +8,7 @@ import { test } from 'node:test';
 import { TEST_SEED } from '../../../../../test/support/seed.ts';
 import { Random } from '../../../../shared/kit/random.ts';
 import { volumeRepository } from '../../../../shared/model/backups/backups.ts';
-import { dataTimeOf } from '../../../../shared/model/backups/restore-points.ts';
+import { dataTimeOf, restorePoints } from '../../../../shared/model/backups/restore-points.ts';
 import { rewindsAfter } from '../../../../shared/model/backups/volume-rewinds.ts';
 import { millisOf, timestampOf } from '../../../../shared/model/time.ts';
 import type { Snapshot } from '../../../../shared/restic/repository.ts';
@@ -430,4 +430,18 @@ test("[BAK82] a stack's listing opens no repository of another stack's removed v
   world.opened.length = 0;
   await surveyTargets(world.term, world.signal);
   assert.deepEqual(world.opened, ['cluster']);
+});
+
+test('[BAK83] the point of a removed stack keeps the part of a volume that has stayed', async () => {
+  await using target = await mkdtempDisposable(join(tmpdir(), 'skein-unknown-'));
+  const world = await new World(target.path).open({ shop_db: 'shop', certs: 'shop' });
+  await world.backUp('shop_db', 'certs');
+  await world.removeVolume('shop_db');
+  await world.changeVolume('certs', () => ({ stack: '' }));
+  await world.backUp('certs');
+  const points = restorePoints(await world.list('shop'));
+  assert.deepEqual(
+    points.map(({ backups, isComplete }) => [backups.map(({ name }) => name), isComplete]),
+    [[['shop_db', 'certs'], true]],
+  );
 });
