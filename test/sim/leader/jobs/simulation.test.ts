@@ -20,10 +20,12 @@ const COVERED = [
   'a scheduled backup succeeds',
   'a requested backup succeeds',
   'a repository is pruned',
+  'backups expire during a restore',
+  'backups expire during a drill',
   'restic fails',
 ];
 
-test("[CRT6] [CRT7] [ALR4] [BAK10] [BAK22] [BAK121] [IMG8] [REG3] [REG6] the leader's jobs do their work through leader changes and outages", async () => {
+test("[CRT6] [CRT7] [ALR4] [BAK10] [BAK22] [BAK84] [BAK121] [IMG8] [REG3] [REG6] the leader's jobs do their work through leader changes and outages", async () => {
   const tried = new Set<string>();
   for (let seed = 1n; seed <= SEEDS; seed += 1n) {
     const { failure, counts } = await playSeed(seed);

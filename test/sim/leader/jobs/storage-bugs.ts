@@ -6,7 +6,7 @@ const SCHEDULER = 'src/main/workloads/volumes/backups/scheduler.ts';
 export const STORAGE_BUGS: Readonly<Record<string, Bug>> = {
   'backups-overlap': {
     what: 'a requested backup does not wait for a scheduled one of the same volume',
-    seed: 2,
+    seed: 1,
     file: 'src/main/workloads/volumes/backups/create.ts',
     changes: [{ right: 'term.queue.run(ids,', wrong: 'term.queue.run([],' }],
   },
@@ -18,7 +18,7 @@ export const STORAGE_BUGS: Readonly<Record<string, Bug>> = {
   },
   'backup-failure-not-stored': {
     what: 'a failed backup is not reported as a problem',
-    seed: 3,
+    seed: 1,
     file: 'src/main/workloads/volumes/backups/volume-backup.ts',
     changes: [
       {
@@ -32,6 +32,12 @@ export const STORAGE_BUGS: Readonly<Record<string, Bug>> = {
     seed: 1,
     file: 'src/main/workloads/volumes/backups/barrier.ts',
     changes: [{ right: 'Backup(request, { signal: this.#signal })', wrong: 'Backup(request, {})' }],
+  },
+  'backup-in-use-expires': {
+    what: 'a backup expires while a restore or a drill is reading it',
+    seed: 2,
+    file: 'src/main/workloads/volumes/backups/retention.ts',
+    changes: [{ right: '!inUse.has(id) && (', wrong: '(' }],
   },
   'stored-image-in-use-removed': {
     what: 'the stored image that a service would roll back to is removed',

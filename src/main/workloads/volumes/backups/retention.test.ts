@@ -2,15 +2,18 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { timestampOf } from '../../../../shared/model/time.ts';
 import { StoredRelease } from '../../../../shared/wire/gen/releases.ts';
-import { StoredBackupTarget } from '../../../../shared/wire/gen/backups.ts';
+import { DrillScratch, StoredBackupTarget } from '../../../../shared/wire/gen/backups.ts';
 import {
   VolumeBackupSettings,
+  VolumeOperation,
+  VolumeOperationKind,
   VolumeRecord,
   VolumeRecordState,
   VolumeSettings,
 } from '../../../../shared/wire/gen/volume_records.ts';
 import { Bench } from '../../../orchestration/control/testing/bench.ts';
-import { changeBackupState } from '../backup-state.ts';
+import type { Write } from '../../../cluster/store/controller.ts';
+import { changeBackupState, changeDrillState } from '../backup-state.ts';
 import { updatePolicy, volumeRecords } from '../stored.ts';
 import { RELEASE, releaseKey } from '../../releases/stored.ts';
 import { applyRetention } from './retention.ts';
@@ -27,6 +30,7 @@ async function removed(
   other: 'off' | 'removed' | 'elsewhere',
   points: readonly string[],
   moreTags: readonly string[] = [],
+  prepare?: Write,
 ): Promise<string[]> {
   const bench = new Bench();
   await bench.write((tx) => {
@@ -44,6 +48,7 @@ async function removed(
     const settings = VolumeSettings.create({ backup: { to: 'safe' } });
     if (other === 'elsewhere') updatePolicy(tx, 'b', { settings }, () => 'policy');
   });
+  if (prepare !== undefined) await bench.write(prepare);
   const snapshotsOf = (name: string) =>
     points.flatMap((text, timeMs) => {
       const words = text.split(' ');
@@ -88,4 +93,17 @@ test("[BAK75] [BAK39] a deployer's points are found by their tag, and its stack'
   assert.deepEqual(await removed('off', points, tags), ['a0', 'a2']);
   const shared = points.map(() => 'a b');
   assert.deepEqual(await removed('off', shared, tags), []);
+});
+
+test('[BAK84] a point stays while a restore or a drill is reading one of its backups', async () => {
+  const points = ['a', 'a', 'a'];
+  const snapshot = { id: 'a0', recordId: idOf('a'), name: 'a', target: 'vault' };
+  const operation = VolumeOperation.create({ kind: VolumeOperationKind.RESTORE, snapshot });
+  const scratch = DrillScratch.create({ snapshots: [snapshot] });
+  const readers: readonly Write[] = [
+    (tx) => volumeRecords.create(tx, idOf('c'), VolumeRecord.create({ name: 'c', operation })),
+    (tx) => changeDrillState(tx, idOf('a'), () => ({ scratch })),
+  ];
+  assert.deepEqual(await removed('off', points), ['a0', 'a1']);
+  for (const reader of readers) assert.deepEqual(await removed('off', points, [], reader), ['a1']);
 });
