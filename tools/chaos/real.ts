@@ -1,12 +1,15 @@
 /** `npm run chaos -- --real`. docs/contributing/chaos.md describes the flags. */
 import { randomInt } from 'node:crypto';
 import { parseArgs } from 'node:util';
+import { whyNoFakeClock } from '../../test/support/fake-clock.ts';
 import { whyNoLatency } from '../../test/support/latency.ts';
 import { TEST_BINARY } from '../../test/support/skein-command.ts';
 import { buildBinary, lastRelease } from '../../test/chaos/real/lab/cache.ts';
 import {
+  clockPlanOf,
   FAILOVER,
   MEASURE,
+  needsFakeClock,
   planOf,
   snapshotPlanOf,
   snapshotTraitsOf,
@@ -49,7 +52,7 @@ const fixed = [...(values.measure ? MEASURE : []), ...(values.failover ? FAILOVE
 const given = values.steps?.split(',') ?? (fixed.length > 0 ? fixed : undefined);
 const seeds = Array.from({ length: numberOf('seeds') }, (_, index) => numberOf('seed') + index);
 
-/** The seed's two runs, without one that `--only` leaves no step. */
+/** The seed's runs, without those that have no step or to which `--only` leaves none. */
 function runsOf(seed: number) {
   const count = Math.ceil(minutes * STEPS_PER_MINUTE);
   const chosen = [
@@ -59,6 +62,7 @@ function runsOf(seed: number) {
       traits: snapshotTraitsOf(seed),
       steps: snapshotPlanOf(seed, count),
     },
+    { name: `seed-${seed}-clock`, traits: traitsOf(seed), steps: clockPlanOf(seed) },
   ]
     .map((run) => ({
       ...run,
@@ -81,7 +85,11 @@ const runs = given
   : seeds.flatMap(runsOf);
 
 const isDistant = runs.some(({ traits }) => traits.includes('distant'));
-const obstacle = whyNoRealChaos() ?? (isDistant ? whyNoLatency() : undefined);
+const hasFakeClock = runs.some(({ steps }) => needsFakeClock(steps));
+const obstacle =
+  whyNoRealChaos() ??
+  (isDistant ? whyNoLatency() : undefined) ??
+  (hasFakeClock ? whyNoFakeClock() : undefined);
 if (obstacle !== undefined) throw new Error(`cannot start the hosts: ${obstacle}`);
 if (runs.some(({ steps }) => startsOnLastRelease(steps))) await lastRelease();
 const shared = {

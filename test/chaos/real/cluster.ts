@@ -44,6 +44,8 @@ export type ClusterOptions = RunPaths & {
   readonly binary: string;
   /** The version that the cluster starts with. */
   readonly firstBinary: string;
+  /** Whether Skein runs under libfaketime on each host. */
+  readonly hasFakeClock: boolean;
   /** The time between two requests on one path at one host. */
   readonly periodMs: number;
 };
@@ -84,6 +86,7 @@ export class Cluster {
     this.options = options;
     this.seen = noObservations(options.traits);
     this.hosts = HOST_NAMES.map((name) => new Host(name, options, options.firstBinary));
+    if (options.hasFakeClock) for (const host of this.hosts) host.clock.install();
     if (options.traits.includes('one-manager'))
       for (const host of this.hosts.slice(1)) host.role = 'worker';
     this.managers = this.hosts.filter(({ role }) => role === 'manager');

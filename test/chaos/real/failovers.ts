@@ -3,9 +3,11 @@ import assert from 'node:assert/strict';
 import { Resolver } from 'node:dns/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isFailoverReady } from '../../../src/shared/model/data/volume-failover.ts';
+import { NodeStatusState } from '../../../src/shared/wire/gen/types.ts';
 import type { Finished } from '../../support/run.ts';
 import { until } from '../../support/until.ts';
 import { PUBLIC_SITE, ZONE } from './clients.ts';
+import type { Cluster } from './cluster.ts';
 import { type Fault, FAULTS, LASTING_FAULTS } from './faults.ts';
 import type { Host } from './lab/host.ts';
 import { FAILOVER_AFTER_MS, seconds, VOLUME } from './observations.ts';
@@ -18,6 +20,13 @@ const GAP_MAX_MS = 12_000;
 
 function eventually<T>(what: string, ask: () => Promise<T | undefined | false>): Promise<T> {
   return until(what, WAIT_MS, () => sleep(250).then(ask));
+}
+
+export async function awaitDown(cluster: Cluster, host: Host, manager: Host): Promise<void> {
+  await until(`${host.name} is down`, WAIT_MS, async () => {
+    await sleep(1000);
+    return (await cluster.node(host, manager))?.status.state === NodeStatusState.DOWN;
+  });
 }
 
 export async function failOver(step: StepRun, manager: Host): Promise<Finished> {

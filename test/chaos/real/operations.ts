@@ -5,13 +5,13 @@
 import assert from 'node:assert/strict';
 import { randomBytes, X509Certificate } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { NodeStatusState } from '../../../src/shared/wire/gen/types.ts';
 import { until } from '../../support/until.ts';
 import { APP_DEPLOYS } from './app-deploys.ts';
 import { APP_RESTORES } from './app-restore.ts';
+import { CLOCK_FAILOVER } from './clock-step.ts';
 import type { Cluster } from './cluster.ts';
 import { assertRecorded, assertRelease, DEPLOYS } from './deploys.ts';
-import { FAILOVER_OPERATIONS, failOver } from './failovers.ts';
+import { awaitDown, FAILOVER_OPERATIONS, failOver } from './failovers.ts';
 import { FAULTS } from './faults.ts';
 import { DISK_COPIES } from './disk-copies.ts';
 import { FIREWALL_OPERATIONS } from './firewalls.ts';
@@ -257,10 +257,7 @@ export const OPERATIONS = {
       const [manager] = cluster.others(old);
       await cluster.awaitStandbyCopy();
       await step.inject(FAULTS['power-cut'], old, async () => {
-        await until(`${old.name} is down`, WAIT_MS, async () => {
-          await sleep(1000);
-          return (await cluster.node(old, manager))?.status.state === NodeStatusState.DOWN;
-        });
+        await awaitDown(cluster, old, manager);
         step.beginFault();
         step.require(await failOver(step, manager), step.hasCompany);
       });
@@ -408,6 +405,7 @@ export const OPERATIONS = {
         });
     },
   },
+  'clock-failover': CLOCK_FAILOVER,
   'return-old-server': RETURN_OLD_SERVER,
   ...FAILOVER_OPERATIONS,
   ...HAZARDS,

@@ -4,8 +4,10 @@ import { DEPLOYS } from './deploys.ts';
 import { FAULTS } from './faults.ts';
 import { OPERATIONS } from './operations.ts';
 import {
+  clockPlanOf,
   FAILOVER,
   MEASURE,
+  needsFakeClock,
   parseStep,
   planOf,
   randomStepsOf,
@@ -18,6 +20,7 @@ import {
 
 const plans = Array.from({ length: 100 }, (_, seed) => planOf(seed, 18));
 const secondPlans = plans.map((_, seed) => snapshotPlanOf(seed, 18));
+const clockPlans = plans.map((_, seed) => clockPlanOf(seed));
 
 test('a seed always gives the same steps, and a longer run only adds steps', () => {
   for (const [seed, plan] of plans.entries()) assert.deepEqual(planOf(seed, 20).slice(0, 18), plan);
@@ -25,9 +28,9 @@ test('a seed always gives the same steps, and a longer run only adds steps', () 
 });
 
 test('the seeds and the measurement use every operation and fault', () => {
-  const parts = [...plans.flat(), ...secondPlans.flat(), ...MEASURE, ...FAILOVER].flatMap((text) =>
-    parseStep(text).text.split('+'),
-  );
+  const parts = [...plans, ...secondPlans, ...clockPlans, MEASURE, FAILOVER]
+    .flat()
+    .flatMap((text) => parseStep(text).text.split('+'));
   assert.deepEqual(
     new Set(parts.map((part) => part.split('@')[0])),
     new Set(Object.keys({ ...OPERATIONS, ...FAULTS })),
@@ -140,6 +143,17 @@ test('any five consecutive seeds have each set of snapshots, both clusters and b
 test('a cluster with one manager gets no step that needs three', () => {
   const steps = secondPlans.filter((_, seed) => snapshotTraitsOf(seed).includes('one-manager'));
   assert.doesNotMatch(String(steps), /demote|replace-node|failover|split-others|upgrade/);
+});
+
+test('a clock step is alone in its run, and any ten consecutive seeds move to the leader and to a follower', () => {
+  assert.ok(![...plans, ...secondPlans, MEASURE, FAILOVER].some(needsFakeClock));
+  for (let first = 0; first + 10 <= clockPlans.length; first += 1) {
+    const runs = clockPlans.slice(first, first + 10).filter(needsFakeClock);
+    assert.deepEqual(
+      new Set(runs.map(String)),
+      new Set(['clock-failover@leader', 'clock-failover@follower']),
+    );
+  }
 });
 
 test('an upgrade is always the first step', () => {

@@ -89,10 +89,14 @@ export function parseStep(text: string): Step {
   return step;
 }
 
+const hasOperation = (steps: readonly string[], wanted: Operation): boolean =>
+  steps.flatMap((text) => parseStep(text).operations).some(({ operation }) => operation === wanted);
+
 export const startsOnLastRelease = (steps: readonly string[]): boolean =>
-  steps
-    .flatMap((text) => parseStep(text).operations)
-    .some(({ operation }) => operation === OPERATIONS.upgrade);
+  hasOperation(steps, OPERATIONS.upgrade);
+
+export const needsFakeClock = (steps: readonly string[]): boolean =>
+  hasOperation(steps, OPERATIONS['clock-failover']);
 
 function pickWeighted<T extends { readonly weight?: number }>(
   dice: Dice,
@@ -276,3 +280,7 @@ export function snapshotPlanOf(seed: number, count: number): string[] {
   );
   return [`backup@follower+${crash}`, `snapshot-${choice}@${inAnyOrder(hosts)}`, ...later];
 }
+
+/** The steps of a third run, which one seed in five has. The clock step doubles the leader's delays, so it shares its cluster with no other step. */
+export const clockPlanOf = (seed: number): string[] =>
+  seed % 5 === 0 ? [`clock-failover@${inTurn(seed / 5, ['follower', 'leader'])}`] : [];

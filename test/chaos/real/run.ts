@@ -24,7 +24,7 @@ import { lastRelease } from './lab/cache.ts';
 import { cpuSeconds, removeCgroup } from './lab/cgroups.ts';
 import { resumeStalledDisks } from './lab/host.ts';
 import { HOST_NAMES, type Observations } from './observations.ts';
-import { startsOnLastRelease } from './plan.ts';
+import { needsFakeClock, startsOnLastRelease } from './plan.ts';
 import type { Trait } from './traits.ts';
 
 type Steps = {
@@ -83,7 +83,8 @@ async function runIsolated(options: RunOptions, logs: string): Promise<number> {
   undo.add('remove the disks', () => rmSync(work, { recursive: true }));
   undo.add('remove the cgroups', () => removeCgroupWhenEmpty(cgroup));
   undo.add('resume the stalled disks', () => resumeStalledDisks(work));
-  const inside: InsideOptions = { ...options, work, logs, cgroup, firstBinary };
+  const hasFakeClock = needsFakeClock(options.steps);
+  const inside: InsideOptions = { ...options, work, logs, cgroup, firstBinary, hasFakeClock };
   const namespaces = ['--net', '--mount', '--pid', '--fork', '--mount-proc', '--kill-child'];
   const init = ['bash', '-c', '"$@" 2>&1; echo ENDED', 'init'];
   const script = [

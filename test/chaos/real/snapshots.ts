@@ -9,8 +9,9 @@ import { until } from '../../support/until.ts';
 import { copyDisks } from './disk-copies.ts';
 import type { Host } from './lab/host.ts';
 import { shell } from './lab/shell.ts';
-import { clockTime, type Order, type ProblemList, UNKNOWN_DATA, VOLUME } from './observations.ts';
-import { CONVERGE_MS, remaining } from './remaining.ts';
+import { type Order, type ProblemList, UNKNOWN_DATA, VOLUME } from './observations.ts';
+import { CONVERGE_MS, eventually, remaining } from './remaining.ts';
+import { noteStatedTime, PAUSE_MS, timesIn } from './stated-time.ts';
 import type { Operation, Scene } from './step.ts';
 import {
   type Backup,
@@ -19,6 +20,8 @@ import {
   namesBackup,
   ordersInBackup,
   ordersInCopy,
+  ordersInDatabase,
+  readStandby,
 } from './stored-orders.ts';
 import { COPY_EVERY_MS } from './traits.ts';
 
@@ -29,8 +32,6 @@ const USUAL = [
   '--backup-schedule=0 */12 * * *',
   '--backup-keep=last=3,daily=7,weekly=4,monthly=6',
 ];
-/** A stated time may precede the capture by the longest pause. */
-const PAUSE_MS = 10_000;
 const UNLISTED_MS = 45_000;
 
 type Problem = ProblemList['problems'][number];
@@ -44,23 +45,14 @@ type Rewound = Scene & {
   readonly inStandby: readonly string[];
 };
 
-const eventually = <T>(what: string, ask: () => Promise<T | undefined | false>): Promise<T> =>
-  until(what, CONVERGE_MS, () => sleep(1000).then(ask));
-
 const directoryOf = ({ directory }: Host): string => join(directory, 'snapshot');
 const textOf = ({ reason, command = '' }: Problem): string => `${reason} "${command}"`;
-const timesIn = (text: string): number[] =>
-  Array.from(text.matchAll(/\d{4}-\d\d-\d\dT[\d:.]+Z/g), ([time]) => Date.parse(time));
 const outputOf = ({ stdout, stderr }: Finished): string => `${stdout}${stderr}`;
 
 async function problemsOf({ cluster }: Scene): Promise<readonly Problem[]> {
   const { name } = await cluster.leader();
   const list = (await cluster.problemLists()).find(({ host }) => host === name);
   return list?.problems ?? assert.fail(`${name} lists no problems`);
-}
-
-async function ordersInDatabase({ cluster }: Scene): Promise<Set<string>> {
-  return new Set((await eventually('the database responds', () => cluster.clients.audit())).items);
 }
 
 /** Runs a command as it was printed, and answers its question with yes. */
@@ -83,15 +75,6 @@ async function backUp({ step, cluster }: Scene): Promise<string> {
   return id;
 }
 
-/** Only the copy after the next overwrites this directory. */
-function readStandby({ cluster }: Scene): Promise<{ host: Host; items: string[] }> {
-  return eventually('the standby copy can be read', async () => {
-    const [standby = assert.fail('no standby')] = (await cluster.volume()).standbys;
-    const host = cluster.host(standby.place?.hostname);
-    return { host, items: await ordersInCopy(host, `${VOLUME}.skein-${standby.directory}`) };
-  });
-}
-
 /** Takes the snapshots a copy apart, lets copies and a backup follow, and boots the hosts from the snapshots. */
 async function rewind(
   scene: Scene,
@@ -101,7 +84,7 @@ async function rewind(
   let inSnapshot: string[] | undefined;
   await Promise.all([backUp(scene), cluster.awaitStandbyCopy()]);
   for (const host of hosts) {
-    const standby = await readStandby(scene);
+    const standby = await readStandby(cluster);
     if (host === standby.host) inSnapshot = standby.items;
     if (host === step.before.database) snapshotMs = Date.now();
     mkdirSync(directoryOf(host));
@@ -111,8 +94,8 @@ async function rewind(
   }
   await backUp(scene);
   await awaitNextCopy(scene);
-  const inStandby = inSnapshot ?? (await readStandby(scene)).items;
-  const stored = await ordersInDatabase(scene);
+  const inStandby = inSnapshot ?? (await readStandby(cluster)).items;
+  const stored = await ordersInDatabase(cluster);
   const earlier = cluster.seen.orders.filter(({ item }) => stored.has(item));
 
   const outage = step.disturb(hosts, { isSilent: true, reboots: true });
@@ -131,23 +114,6 @@ async function rewind(
     `booted; the database had ${stored.size} orders, the standby has ${inStandby.length}, and backup ${ofBackup.backup.id} has ${ofBackup.inBackup.length}`,
   );
   return { ...scene, ...ofBackup, earlier, inStandby, snapshotMs };
-}
-
-/** Records the loss that a command has stated. Returns a check that the database has the data of that time. */
-function noteStatedTime(rewound: Rewound, result: Finished): (stored: Set<string>) => void {
-  const [timeMs = assert.fail(`the command states no time: ${result.stderr}`)] = timesIn(
-    result.stderr,
-  );
-  rewound.step.statesLoss(timeMs, result);
-  return (stored) => {
-    const wrong = rewound.earlier.find(({ item, startMs, endMs }) =>
-      stored.has(item) ? startMs > timeMs + PAUSE_MS : endMs < timeMs,
-    );
-    if (wrong)
-      assert.fail(
-        `it stated ${clockTime(timeMs)}, but the data ${stored.has(wrong.item) ? 'has' : 'lacks'} ${wrong.item} of ${clockTime(wrong.endMs)}`,
-      );
-  };
 }
 
 /** Accepts each refused disk, and fails over if the refusal advises that, until every host takes orders. Returns whether it has failed over. */
@@ -176,7 +142,7 @@ async function recover(rewound: Rewound): Promise<boolean> {
   });
   if (failover === undefined) return false;
   const { output, assertTime } = failover;
-  const stored = await ordersInDatabase(rewound);
+  const stored = await ordersInDatabase(cluster);
   await step.expect("the failover states its copy's time", async () => assertTime(stored));
   await step.expect('the failover names a newer backup', async () => {
     const lost = new Set(inBackup).difference(stored);
@@ -224,7 +190,7 @@ async function recordKept(rewound: Rewound): Promise<void> {
   const problems = await problemsOf(rewound);
   for (const problem of problems) cluster.log(`listed: ${problem.code}: ${textOf(problem)}`);
   const named = await ordersNamedBy(rewound, problems.map(textOf).join(' '));
-  const stored = await ordersInDatabase(rewound);
+  const stored = await ordersInDatabase(cluster);
   const held = [...new Set([...inStandby, ...inBackup])];
   cluster.seen.rewinds.push({ atMs: Date.now(), held, kept: [...stored, ...named] });
   step.measure(
@@ -235,9 +201,9 @@ async function recordKept(rewound: Rewound): Promise<void> {
 
 /** The newest backup now has the snapshot's data. */
 async function assertNoSilentRestore(rewound: Rewound): Promise<void> {
-  const { backup, inBackup } = rewound;
+  const { cluster, backup, inBackup } = rewound;
   const lacksOrders = async (): Promise<boolean> =>
-    !(await ordersInDatabase(rewound)).isSupersetOf(new Set(inBackup));
+    !(await ordersInDatabase(cluster)).isSupersetOf(new Set(inBackup));
   for (const name of ['shop', VOLUME]) {
     if (!(await lacksOrders())) return;
     const result = await obey(rewound, `skein backup restore --yes ${name}`);
@@ -261,12 +227,12 @@ function commandsOf(problem: Problem): { take: string; carryOn: string } {
 }
 
 async function take(rewound: Rewound, problem: Problem): Promise<void> {
-  const { step, inStandby, inBackup } = rewound;
-  const before = await ordersInDatabase(rewound);
+  const { step, cluster, inStandby, inBackup } = rewound;
+  const before = await ordersInDatabase(cluster);
   const result = await obey(rewound, commandsOf(problem).take);
   step.require(result, false);
   const assertTime = noteStatedTime(rewound, result);
-  const stored = await ordersInDatabase(rewound);
+  const stored = await ordersInDatabase(cluster);
   const held = problem.code === 'unknown-copy' ? inStandby : inBackup;
   assert.deepEqual(
     held.filter((item) => !stored.has(item)),

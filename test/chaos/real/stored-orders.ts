@@ -1,4 +1,4 @@
-/** Reads the orders in copies and backups of the database with Postgres and restic alone, so that no record of Skein is trusted. */
+/** Reads the orders in the database, its copies and its backups with Postgres and restic, not through Skein. */
 import assert from 'node:assert/strict';
 import { createHmac } from 'node:crypto';
 import { globSync, mkdtempDisposableSync, readFileSync } from 'node:fs';
@@ -7,6 +7,7 @@ import type { Cluster } from './cluster.ts';
 import type { Host } from './lab/host.ts';
 import { shell } from './lab/shell.ts';
 import { VOLUME } from './observations.ts';
+import { eventually } from './remaining.ts';
 
 /** The tests' image is made from this machine's installation. */
 const POSTGRES = '/usr/lib/postgresql/$(cat _data/PG_VERSION)/bin/postgres';
@@ -36,6 +37,19 @@ export async function ordersInCopy(host: Host, name: string): Promise<string[]> 
     `docker volume inspect -f '{{or .Options.device .Mountpoint}}' ${name}`,
   );
   return ordersIn(`cp -a '${host.root}${path}' _data`);
+}
+
+/** Only the copy after the next overwrites this directory. */
+export function readStandby(cluster: Cluster): Promise<{ host: Host; items: string[] }> {
+  return eventually('the standby copy can be read', async () => {
+    const [standby = assert.fail('no standby')] = (await cluster.volume()).standbys;
+    const host = cluster.host(standby.place?.hostname);
+    return { host, items: await ordersInCopy(host, `${VOLUME}.skein-${standby.directory}`) };
+  });
+}
+
+export async function ordersInDatabase({ clients }: Cluster): Promise<Set<string>> {
+  return new Set((await eventually('the database responds', () => clients.audit())).items);
 }
 
 /** As in docs/data/restore.md. */

@@ -17,6 +17,7 @@ import type { Container } from '../checks/convergence.ts';
 import { HOST_NAMES } from '../observations.ts';
 import { requestJson } from '../requests.ts';
 import { removeCgroup } from './cgroups.ts';
+import { Clock } from './clock.ts';
 import { Memory } from './memory.ts';
 import { shell } from './shell.ts';
 import { forkedBy, Unit } from './unit.ts';
@@ -87,6 +88,7 @@ export class Host {
   readonly skein: Unit;
   readonly docker: Unit;
   readonly memory: Memory;
+  readonly clock: Clock;
   /** The single file and the extra flags for the next start of Skein. */
   binary: string;
   flags: readonly string[] = [];
@@ -105,6 +107,7 @@ export class Host {
     this.binary = binary;
     this.#cgroup = `${cgroup}/${name}`;
     this.memory = new Memory(this.#cgroup);
+    this.clock = new Clock(join(this.directory, 'clock'));
     mkdirSync(this.directory, { recursive: true });
     const { program, path } = requireDockerd('28');
     this.docker = new Unit(join(logs, `${name}-docker.log`), () =>
@@ -122,6 +125,7 @@ export class Host {
       this.#inside(
         ...this.memory.skeinPrefix,
         ...SKEIN_FIRST,
+        ...this.clock.skeinPrefix,
         this.binary,
         this.role,
         '--state-dir=/var/lib/skein/state',
