@@ -10,6 +10,7 @@ import { listReleases } from '../../../src/shared/client/deploy/releases.ts';
 import {
   afterFailedRelease,
   beforeRollback,
+  forDryRun,
 } from '../../../src/shared/client/deploy/rollback/way-back.ts';
 import { timestampOf } from '../../../src/shared/model/time.ts';
 import {
@@ -65,7 +66,7 @@ for (const options of [{}, { isDetached: true }, { atomic: true }]) {
   });
 }
 
-test('[BAK54] a failed deploy refers to a dry run, which has the commands', async () => {
+test('[BAK54] a failed deploy and a rollback refer to a dry run, which has the commands', async () => {
   const shop = await backedUpShop();
   await shop.deploy(migrated('crash'));
   await shop.settle();
@@ -75,7 +76,20 @@ test('[BAK54] a failed deploy refers to a dry run, which has the commands', asyn
   assert.match((await shop.nodes.during(afterFailedRelease(cluster, failed))).join(), REFERRAL);
   const { release } = await shop.nodes.during(planRollback(cluster, 'shop', 1));
   const { warnings } = await shop.nodes.during(beforeRollback(cluster, release));
-  assert.match(warnings.join(), WAY_BACK);
+  assert.match(warnings.join(), REFERRAL);
+  assert.match((await shop.nodes.during(forDryRun(cluster, release))).join(), WAY_BACK);
+});
+
+test('[BAK54] a rollback refers to its own dry run, which says that the point is of an older release', async () => {
+  const shop = await backedUpShop();
+  for (const tag of ['2', '3']) assert.equal(await shop.deploy(migrated(tag)), 'ok');
+  const cluster = shop.connect();
+  const { release } = await shop.nodes.during(planRollback(cluster, 'shop'));
+  const { warnings } = await shop.nodes.during(beforeRollback(cluster, release));
+  assert.match(warnings.join(), /is monday .* "skein stack rollback --dry-run shop 2" shows/);
+  const advice = (await shop.nodes.during(forDryRun(cluster, release))).join();
+  assert.match(advice, /Its data belongs to release 1, not to release 2\. /);
+  assert.match(advice, WAY_BACK);
 });
 
 for (const [without, isConfigured, advice] of [

@@ -15,7 +15,7 @@ import { resuming } from '../../../shared/client/deploy/apply/resume.ts';
 import { planRollback, type Rollback } from '../../../shared/client/deploy/rollback/rollback.ts';
 import type { Plan } from '../../../shared/client/deploy/steps.ts';
 import { deployWarnings } from '../../../shared/client/deploy/warnings/warnings.ts';
-import { beforeRollback, TARGET_WAIT_MS } from '../../../shared/client/deploy/rollback/way-back.ts';
+import { beforeRollback, forDryRun } from '../../../shared/client/deploy/rollback/way-back.ts';
 import { whyOf } from '../../../shared/kit/why.ts';
 import { RELEASES } from '../../../shared/model/services/releases.ts';
 import { userName } from '../../cluster/ssh/user-name.ts';
@@ -92,8 +92,7 @@ export async function preparedRollback(
   requireAccepted(rollback.plan);
   await requireApproved(cluster, rollback.plan);
   await printRollback(cluster, terminal, rollback);
-  const { warnings } = await beforeRollback(cluster, rollback.release, TARGET_WAIT_MS.unhurried);
-  terminal.err(warningsOf(warnings));
+  terminal.err(warningsOf(await forDryRun(cluster, rollback.release)));
   return rollback;
 }
 

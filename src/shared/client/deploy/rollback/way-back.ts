@@ -31,12 +31,13 @@ const dryRunCommand = (stack: string, ...release: readonly number[]): string =>
 /** What a user can do with the point. */
 type Advice = (stack: string, way: WayBack) => string;
 
-/** A job has seldom damaged the data, so a failed release does not print a command that discards writes. */
-const referral: Advice = (stack, { release, isKept }) => {
-  // A dry run that names a release which is gone is refused without advice.
-  const command = isKept ? dryRunCommand(stack, release) : dryRunCommand(stack);
-  return `If the data is damaged, "${command}" shows the way back`;
-};
+/** A job has seldom damaged the data, so a failed release or a rollback prints no command that discards writes. */
+const referralText = (stack: string, ...release: readonly number[]): string =>
+  `If the data is damaged, "${dryRunCommand(stack, ...release)}" shows the way back`;
+
+/** A dry run that names a release which is gone is refused without advice. */
+const referral: Advice = (stack, { release, isKept }) =>
+  isKept ? referralText(stack, release) : referralText(stack);
 
 const steps: Advice = (stack, way) => {
   const { jobReleases, pointId, release } = way;
@@ -118,8 +119,23 @@ export const afterUndoneRelease = (
   release: Release | undefined,
 ): Promise<readonly string[]> => afterFailedRelease(cluster, release, steps);
 
+/** Refers to the dry run of the same rollback, although the point may belong to an older release. */
 export const beforeRollback = (
   cluster: Cluster,
   { stack, number }: Release,
-  waitMs = TARGET_WAIT_MS.beforeRollback,
-): ReturnType<typeof readWayBack> => readWayBack(cluster, { stack, number, waitMs }, steps);
+): ReturnType<typeof readWayBack> =>
+  readWayBack(cluster, { stack, number, waitMs: TARGET_WAIT_MS.beforeRollback }, () =>
+    referralText(stack, number),
+  );
+
+export async function forDryRun(
+  cluster: Cluster,
+  { stack, number }: Release,
+): Promise<readonly string[]> {
+  const advice: Advice = (_, way) =>
+    way.release === number || way.release === 0
+      ? steps(stack, way)
+      : `Its data belongs to release ${way.release}, not to release ${number}. ${steps(stack, way)}`;
+  const asked = { stack, number, waitMs: TARGET_WAIT_MS.unhurried };
+  return (await readWayBack(cluster, asked, advice)).warnings;
+}
