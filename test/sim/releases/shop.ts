@@ -10,6 +10,7 @@ import { failedReleases, wayBackAdviser } from '../../../src/main/status/problem
 import { releaseJudge } from '../../../src/main/workloads/releases/judge.ts';
 import { lock, unlock } from '../../../src/main/workloads/releases/locks.ts';
 import { begin, get, list, update } from '../../../src/main/workloads/releases/service.ts';
+import { listServiceData } from '../../../src/main/workloads/volumes/node-data/listing.ts';
 import { encode } from '../../../src/main/cluster/rpc/calls.ts';
 import type { LocalCall } from '../../../src/main/cluster/rpc/local-calls.ts';
 import { implement, type Implementation } from '../../../src/main/cluster/rpc/service.ts';
@@ -101,6 +102,9 @@ export class Shop {
       ...stage.leader().services,
       implement('Operations', { ListFeatures: () => ({ managers }) }),
       implement('Tokens', { GetSpecApproval: () => ({ isRestricted: false, supersededIds: [] }) }),
+      implement('Mounts', {
+        ListServiceData: () => ({ services: stage.store.view(listServiceData), guardedPaths: [] }),
+      }),
       implement('Edge', { ListRouteChecks: () => this.#checkRoute() }),
       implement('Problems', { ListServiceConditions: () => this.#conditions() }),
       implement('Releases', {

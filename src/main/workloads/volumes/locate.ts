@@ -1,16 +1,19 @@
 /** Where the data of a task is, whatever its kind. */
 import {
   type Claimant,
+  claimantOfSlot,
   type DataUse,
   dataUses,
   type ReportedData,
+  UNREPORTED,
 } from '../../../shared/model/data/data.ts';
+import type { Reports } from '../../../shared/model/services/databases.ts';
 import { isSticky } from '../../../shared/model/data/volumes.ts';
 import { VolumeMode, type VolumePlace } from '../../../shared/wire/gen/volume_records.ts';
 import type { View } from '../../cluster/store/view.ts';
 import { bindingsOf } from './bindings.ts';
 import { allBindsOf, tiesOf } from './node-data/binds.ts';
-import { bindRecords, mountsRecordOf } from './node-data/stored.ts';
+import { bindRecords, mountsRecordOf, writtenTargetsOf } from './node-data/stored.ts';
 import { placeOf, policyModeOf } from './stored.ts';
 import { changedCopiesOf, reachableCopiesOf, staysWith } from './node-data/file-copies.ts';
 import { keptVersionsOf } from '../../../shared/model/data/mount-labels.ts';
@@ -36,6 +39,15 @@ export function reportedDataOf(view: View, task: Claimant): ReportedData {
       .map(({ secretId }) => secretId),
   };
 }
+
+export const reportsOf =
+  (view: View): Reports =>
+  ({ annotations }) => {
+    const service = view.services.byName(annotations.name);
+    if (service === undefined) return UNREPORTED;
+    const imageVolumes = writtenTargetsOf(view, service);
+    return { ...reportedDataOf(view, claimantOfSlot(service, 1)), imageVolumes };
+  };
 
 /** `dataUses`, with what the nodes have reported. */
 export const knownDataUses = (view: View, task: Claimant): readonly DataUse[] =>

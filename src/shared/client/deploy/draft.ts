@@ -47,6 +47,7 @@ export class Draft {
   change = PlannedChange.create();
   runs: Pick<Plan, 'jobs' | 'phases' | 'retired'> = {};
   showsValues = false;
+  isAtomic = false;
   #created = 0;
 
   constructor(

@@ -32,10 +32,17 @@ export function deployStack(
   desired: DesiredStack,
   options: DeployOptions = {},
 ): Promise<Released> {
-  const { prune = false, timeoutMs = TIMEOUT_MS, acceptsDangers, onPlan, onNote } = options;
+  const {
+    prune = false,
+    atomic = false,
+    timeoutMs = TIMEOUT_MS,
+    acceptsDangers,
+    onPlan,
+    onNote,
+  } = options;
   const settings = { ...options, timeoutMs };
   const stack = desired.owner.value;
-  const replan = () => planDeploy(cluster, desired, { prune });
+  const replan = () => planDeploy(cluster, desired, { prune, atomic });
   const warn = (warnings: readonly Warning[]): void => {
     for (const warning of warnings) onNote?.(warningText(warning));
   };

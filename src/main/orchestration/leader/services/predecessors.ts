@@ -26,6 +26,7 @@ import {
   successionOfKnown,
 } from './core/succession.ts';
 import type { Record } from './records.ts';
+import { reportsOf } from '../../../workloads/volumes/locate.ts';
 
 /** Returns undefined for a node that is disconnected or lacks the call. */
 export type InspectPorts = (
@@ -72,10 +73,10 @@ const declarationsOf = (row: TaskRow): Declaring => ({
 });
 
 /** A database gets no request, because it might store what it cannot parse. */
-const questionAbout = (row: TaskRow, { spec }: Service): InspectPortsRequest =>
+const questionAbout = (view: View, row: TaskRow, { spec }: Service): InspectPortsRequest =>
   InspectPortsRequest.create({
     taskId: row.id,
-    sendsRequests: !isDatabase(spec),
+    sendsRequests: !isDatabase(spec, reportsOf(view)),
     host: probeHostOf(row.shared().serviceAnnotations.labels),
     onlyPorts: [...new Set([spec, declarationsOf(row)].flatMap(declaredTcpPorts))],
   });
@@ -104,7 +105,7 @@ export class Predecessors {
       const node = view.nodes.get(old?.nodeId ?? '');
       if (old === undefined || node === undefined || isDead(node)) return true;
       if (answers.has(old.id)) return answers.get(old.id) !== undefined;
-      const call = this.#inspect?.(node.id, questionAbout(old, service));
+      const call = this.#inspect?.(node.id, questionAbout(view, old, service));
       if (call === undefined) answers.set(old.id, this.#lastKnown(old));
       else void this.#receive(answers, old, call).then(wake);
       return call === undefined;
@@ -121,7 +122,8 @@ export class Predecessors {
     const nowMs = this.#leading.env.nowMs();
     const { answers, sinceMs } = this.#drainOf(node);
     if (!answers.has(row.id)) {
-      const call = this.#inspect?.(node.id, questionAbout(row, service));
+      const question = this.#leading.store.head((view) => questionAbout(view, row, service));
+      const call = this.#inspect?.(node.id, question);
       if (call !== undefined) void this.#receive(answers, row, call);
     }
     const answer = answers.get(row.id);

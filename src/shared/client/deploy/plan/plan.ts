@@ -4,6 +4,7 @@
  */
 import { isDatabase } from '../../../model/services/databases.ts';
 import type { Cluster } from '../../cluster.ts';
+import { reportsIn } from '../../reported-data.ts';
 import { Draft, nameOf } from '../draft.ts';
 import { fileDangers } from '../warnings/file-dangers.ts';
 import { lostAddressWarnings } from '../compose/fixed-addresses.ts';
@@ -38,6 +39,8 @@ export type PlanOptions = {
   readonly isRollback?: boolean;
   /** The changes include the values of commands, health checks, labels and driver options. */
   readonly showValues?: boolean;
+  /** Any failure will return the whole stack to its last successful release. */
+  readonly atomic?: boolean;
 };
 
 type Drafted = {
@@ -50,11 +53,12 @@ type Drafted = {
 function draftOf(
   desired: DesiredStack,
   current: ClusterState,
-  { prune = false, keep, isRollback = false, showValues = false }: PlanOptions = {},
+  { prune = false, keep, isRollback = false, showValues = false, atomic = false }: PlanOptions = {},
 ): Drafted {
   const shared = isRollback ? undefined : new SharedParts(desired, current);
   const draft = new Draft(shared?.desired ?? desired, current, prune !== false, keep);
   draft.showsValues = showValues;
+  draft.isAtomic = atomic;
   draft.refusals.push(...(shared?.refusals ?? []));
   draft.warnings.push(...(shared?.warnings ?? []));
   // A service's first task must find the mode of its volume in place.
@@ -108,7 +112,10 @@ function finished(
   const dangers = found.flatMap(({ dangerous, code, service, text }) =>
     dangerous ? { code, service, text } : [],
   );
-  const databases = draft.change.specs.filter(isDatabase).map((spec) => nameOf({ spec }));
+  const reports = reportsIn(draft.current.serviceData);
+  const databases = draft.change.specs
+    .filter((spec) => isDatabase(spec, reports))
+    .map((spec) => nameOf({ spec }));
   return refusals.length > 0
     ? { refusals, changes: [], steps: [], services: [] }
     : {

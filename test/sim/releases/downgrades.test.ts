@@ -1,0 +1,167 @@
+/** What plans say about going back over an upgrade, and what then happens. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { realEnv } from '../../../src/main/env.ts';
+import { believeMounts } from '../../../src/main/workloads/volumes/node-data/reports.ts';
+import { checkChange } from '../../../src/shared/client/consequences/check.ts';
+import { planDeploy } from '../../../src/shared/client/deploy/plan/plan.ts';
+import { planRollback } from '../../../src/shared/client/deploy/rollback/rollback.ts';
+import { RUNTIME_PLUGIN } from '../../../src/shared/model/nodes/plugins.ts';
+import { ReportMountsRequest } from '../../../src/shared/wire/gen/mounts.ts';
+import { NodeDescription } from '../../../src/shared/wire/gen/types.ts';
+import { api, imageOf, Shop, stackWith, web } from './shop.ts';
+
+const ROLLS_BACK = { deploy: { update_config: { failure_action: 'rollback' } } };
+
+const inImageVolume = (tag: string): object => ({ image: `db:${tag}`, restart: 'always' });
+const db = (tag: string): object => ({ ...inImageVolume(tag), volumes: ['data:/data'] });
+
+/** The node reports the volume that the image of `db:1` declares. */
+async function withImageVolume(isWritten = true): Promise<Shop> {
+  const shop = await Shop.open({ db: inImageVolume('1') });
+  const engine = shop.nodes.engines[0] ?? assert.fail();
+  const { task } = engine.running.find((each) => imageOf(each.task) === 'db:1') ?? assert.fail();
+  const volume = 'a'.repeat(64);
+  engine.volumes.set(volume, 'written');
+  const writtenVolumes = isWritten ? [{ target: '/data', volume }] : [];
+  const tasks = [{ taskId: task.id, anonymousTargets: ['/data'], isWatched: true, writtenVolumes }];
+  await shop.nodes.write((tx) => {
+    const plugins = [{ type: RUNTIME_PLUGIN, name: 'docker' }];
+    const description = NodeDescription.create({ hostname: engine.id, engine: { plugins } });
+    tx.nodes.update({ ...(tx.nodes.get(engine.id) ?? assert.fail()), description });
+    const env = { ...realEnv, nowMs: shop.nodes.stage.nowMs };
+    believeMounts(tx, engine.id, ReportMountsRequest.create({ tasks }), env);
+  });
+  return shop;
+}
+
+async function upgradeLine(shop: Shop, services: object, atomic = false): Promise<string> {
+  const plan = await shop.nodes.during(planDeploy(shop.connect(), stackWith(services), { atomic }));
+  assert.equal(plan.dangers, undefined);
+  const lines = plan.changes.flatMap(({ details = [] }) => details);
+  return lines.filter((line) => line.startsWith('an upgrade')).join();
+}
+
+/** The services that `stack rollback` and `service rollback` warn about. */
+async function downgraded(shop: Shop, service = 'shop_db'): Promise<string[]> {
+  const cluster = shop.connect();
+  const { plan } = await shop.nodes.during(planRollback(cluster, 'shop'));
+  const actions = [{ service, verb: 'rollback' }];
+  const found = await shop.nodes.during(checkChange(cluster, { actions }));
+  return [plan.dangers ?? [], found.filter(({ dangerous }) => dangerous)].map((dangers) =>
+    dangers.flatMap((each) => (each.code === 'downgrade' ? each.service : [])).join(),
+  );
+}
+
+for (const [where, open, dbOf] of [
+  ['a named volume', () => Shop.open({ db: db('1') }), db],
+  ["its image's volume", withImageVolume, inImageVolume],
+] as const) {
+  const failing = { db: dbOf('2'), api: api('crash') };
+
+  test(`[RLS15] the undo keeps the upgrade of a database in ${where}, as the plan says`, async () => {
+    for (const isDetached of [false, true]) {
+      const shop = await open();
+      assert.match(await upgradeLine(shop, failing), /not undone/);
+      await shop.deploy(failing, { isDetached });
+      await shop.settle();
+      assert.deepEqual(shop.running, ['api:1', 'db:2', 'web:1']);
+    }
+  });
+
+  test(`[RLS33] the undo waits for a database in ${where}, whose new image exits after the other failure`, async () => {
+    const shop = await open();
+    const { onStart } = shop.nodes;
+    shop.nodes.onStart = (engine, container) => {
+      onStart(engine, container);
+      if (imageOf(container.task) === 'db:2')
+        shop.world.after(12_000, () => engine.crash(container));
+    };
+    assert.doesNotMatch(await shop.deploy(failing), /keeps its new image/);
+    assert.deepEqual(shop.running, ['api:1', 'db:1', 'web:1']);
+  });
+
+  test(`[RLS130] --atomic says before and afterwards that the old image returns to ${where}`, async () => {
+    const shop = await open();
+    assert.match(await upgradeLine(shop, failing, true), /--atomic returns the old image/);
+    assert.match(
+      await shop.deploy(failing, { atomic: true }),
+      /rolled back to release 1\nservice shop_db has its old image again, on data [^\n]*$/,
+    );
+    assert.equal(shop.image('db'), 'db:1');
+  });
+
+  test(`[CHG40] a rollback over the upgrade of a database in ${where} is dangerous`, async () => {
+    const shop = await open();
+    assert.equal(await shop.deploy({ db: dbOf('2'), api: api('2') }), 'ok');
+    assert.deepEqual(await downgraded(shop), ['shop_db', 'shop_db']);
+  });
+}
+
+test("[RLS15] an image's volume that nothing has written to makes no upgrade", async () => {
+  const shop = await withImageVolume(false);
+  const failing = { db: inImageVolume('2'), api: api('crash') };
+  assert.equal(await upgradeLine(shop, failing), '');
+  await shop.deploy(failing);
+  assert.equal(shop.image('db'), 'db:1');
+});
+
+test('[CHG40] a rollback is not dangerous if the image stays, or with the failure action rollback', async () => {
+  for (const next of [
+    { db: { ...db('2'), ...ROLLS_BACK } },
+    { db: { ...db('1'), environment: { A: 'b' } } },
+    { db: { ...db('1'), environment: { A: 'b' } }, dump: { ...db('1'), image: 'dump:1' } },
+  ]) {
+    const shop = await Shop.open({ db: db('1') });
+    assert.equal(await shop.deploy(next), 'ok');
+    assert.deepEqual(await downgraded(shop), ['', '']);
+  }
+});
+
+test('[CHG40] a rollback over an upgrade is dangerous under another name too', async () => {
+  const shop = await Shop.open({ db: db('1') });
+  const renamed = { web: web('1'), api: api('1'), store: db('2') };
+  assert.equal(await shop.deploy(renamed, { prune: true }), 'ok');
+  assert.equal((await downgraded(shop, 'shop_store'))[0], 'shop_db');
+});
+
+/** The route is on an nginx that never changes. The application migrates in every release. */
+const behindNginx = (tag: string, dbTag: string, ofNginx: object, ofApp: object): object => ({
+  nginx: { ...web('1'), image: 'nginx:1', depends_on: ['app'], ...ofNginx },
+  app: {
+    ...api(tag),
+    depends_on: { migrate: { condition: 'service_completed_successfully' } },
+    ...ofApp,
+  },
+  migrate: { image: `migrate:${tag.replace('500', 'next')}`, depends_on: ['db'] },
+  db: db(dbTag),
+});
+
+/** A ready-made image on data, and so an upgrade, which goes back only if it fails itself. */
+const UPLOADS = { ...ROLLS_BACK, volumes: ['files:/files'] };
+
+for (const [setOn, ofNginx, ofApp, tag, code, image] of [
+  ['both', ROLLS_BACK, ROLLS_BACK, '500', 'rolled-back', 'api:2'],
+  ['both', ROLLS_BACK, ROLLS_BACK, 'crash', 'rolled-back', 'api:2'],
+  ['both, with uploads', ROLLS_BACK, UPLOADS, '500', 'failed', 'api:500'],
+  ['both, with uploads', ROLLS_BACK, UPLOADS, 'crash', 'rolled-back', 'api:2'],
+  ['the application alone', {}, ROLLS_BACK, '500', 'paused', 'api:500'],
+] as const) {
+  test(`[RLS38] behind nginx and after a migration, with the failure action rollback on ${setOn}, api:${tag} leaves ${image} and the new database`, async () => {
+    const shop = new Shop(1n);
+    const { nodes, world } = shop;
+    nodes.onStart = (engine, container) => {
+      const started = imageOf(container.task);
+      if (started.startsWith('migrate')) world.after(300, () => engine.complete(container));
+      else if (started === 'api:crash') world.after(300, () => engine.crash(container));
+    };
+    await nodes.open();
+    const first = behindNginx('1', '1', { ...ofNginx, image: 'nginx:0' }, ofApp);
+    assert.equal(await shop.deploy(first), 'ok');
+    assert.equal(await shop.deploy(behindNginx('2', '1', ofNginx, ofApp)), 'ok');
+    const result = await shop.deploy(behindNginx(tag, '2', ofNginx, ofApp));
+    await shop.settle();
+    assert.match(result, new RegExp(`^${code}: `));
+    assert.deepEqual(shop.running, [image, 'db:2', 'nginx:1'], result);
+  });
+}
