@@ -77,12 +77,7 @@ export const programItems = (
   });
 
 /** Repeats the set-up of a node, if an earlier one was interrupted, its address differs or its certificate has expired. */
-function setupItems(
-  server: Member,
-  node: Node,
-  state: ClusterState,
-  installer: Installer,
-): readonly Item[] {
+function setupItems(server: Member, node: Node, installer: Installer): readonly Item[] {
   const { advertise_addr: ip, facts, address } = server;
   const change = {
     kind: 'change',
@@ -90,7 +85,7 @@ function setupItems(
     run: ({ socket }: Session) => installer.join(socket, server, roleOf(node)),
   } as const;
   // A node that the user has stopped stays stopped.
-  const isExpired = facts.activeUnits.length > 0 && mustRejoin(facts, node, state.nodes);
+  const isExpired = facts.activeUnits.length > 0 && mustRejoin(facts, node);
   if (isExpired && isReplaced(facts, node)) return [leftover(server, REPLACED)];
   if (ip !== undefined && !advertises(node, ip)) {
     const danger = `Skein restarts there, and the other nodes must reach it at ${ip}`;
@@ -222,7 +217,7 @@ export function serverItems(
     ...members
       .filter((server) => nodeOf(server) === undefined)
       .map((server) =>
-        isExpiredWorker(server.facts, state.nodes)
+        isExpiredWorker(server.facts)
           ? leftover(
               server,
               `its node is no longer in the cluster, and its certificate has expired; delete its line if you no longer need it. ${ADD_AS_NEW}`,
@@ -233,7 +228,7 @@ export function serverItems(
               rootCommand(server.address, 'skein leave'),
             ),
       ),
-    ...eachNode((server, node) => setupItems(server, node, state, installer)),
+    ...eachNode((server, node) => setupItems(server, node, installer)),
     ...eachNode((server, node) => roleItems(server, node, state, installer)),
     ...manager.map((server) => asManager(server, state, join(server))),
     ...worker.map(join),

@@ -149,7 +149,7 @@ export async function addNode(addition: Addition): Promise<Added> {
   const facts = await inspectBootedHost(setup.address, (line) => setup.report(line));
   const existing = existingNode(addition, facts, cluster.id, nodes);
   const joinedAs = existing?.spec.desiredRole === NodeRole.MANAGER ? 'manager' : role;
-  const isExpired = existing !== undefined && mustRejoin(facts, existing, nodes);
+  const isExpired = existing !== undefined && mustRejoin(facts, existing);
   const isUnfinished =
     existing !== undefined && facts.isJoining && joinedAs === role && !isReady(existing, role);
   const host = await inspectNetwork(setup.address);

@@ -32,6 +32,8 @@ export type Facts = {
   /** As Node.js names it, such as `x64`. */
   readonly arch: string;
   readonly hostname: string;
+  /** By the host's clock; 0 if it printed no time. */
+  readonly nowMs: number;
   /** Such as `2.36`; empty with another C library. */
   readonly glibc: string;
   readonly hasSystemd: boolean;
@@ -71,6 +73,7 @@ const SCRIPT = `set +e
 has() { command -v "$1" >/dev/null; }
 has cloud-init && [ ! -e /run/cloud-init/result.json ] && echo "cloud-init=$(timeout 20 cloud-init status 2>/dev/null | grep status:)"
 echo "os=$(uname -s)"; echo "arch=$(uname -m)"; echo "hostname=$(uname -n)"
+echo "now=$(date +%s)"
 echo "glibc=$(getconf GNU_LIBC_VERSION 2>/dev/null)"
 [ -d /run/systemd/system ] && echo systemd=yes
 has skein && echo "skein=$(readlink -f "$(command -v skein)")" && echo "version=$(skein --version 2>/dev/null)"
@@ -137,6 +140,7 @@ export function factsIn(output: string): Facts {
     os: last('os'),
     arch: ARCHITECTURES[last('arch')] ?? last('arch'),
     hostname: last('hostname'),
+    nowMs: 1000 * (Number(last('now')) || 0),
     glibc: /^glibc (\S+)/.exec(last('glibc'))?.[1] ?? '',
     hasSystemd: last('systemd') !== '',
     skeinPath: last('skein'),

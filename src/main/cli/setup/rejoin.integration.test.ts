@@ -3,7 +3,6 @@ import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { Parser } from '@oclif/core';
-import { timestampOf } from '../../../shared/model/time.ts';
 import { Cluster, Node } from '../../../shared/wire/gen/objects.ts';
 import { NodeRole, NodeStatusState } from '../../../shared/wire/gen/types.ts';
 import { testCluster } from '../../cluster/ca/testing/identities.ts';
@@ -24,18 +23,16 @@ const node = Node.create({ id: 'n', certificate: { certificate } });
 const factsWith = (pem: Buffer, unit = 'active=worker'): Facts =>
   factsIn(`certificate=${pem.toString('base64')}\n${unit}`);
 
-const managerOn = (day: number): readonly Node[] => [
-  Node.create({ meta: { updatedAt: timestampOf(Date.now() + day * DAY_MS) } }),
-];
+const onDay = (day: number, pem = certificate): Facts =>
+  factsWith(pem, `active=worker\nnow=${Math.floor((Date.now() + day * DAY_MS) / 1000)}`);
 
 test('[SET120] only a worker that is down and has an expired certificate needs a token', async () => {
-  const facts = factsWith(certificate);
   const ready = Node.create({ ...node, status: { state: NodeStatusState.READY } });
-  assert.equal(mustRejoin(facts, node, managerOn(91)), true);
-  assert.equal(mustRejoin(facts, node, managerOn(89)), false);
-  assert.equal(mustRejoin(facts, ready, managerOn(91)), false);
-  const ofManager = factsWith(await certificateOf(Role.MANAGER));
-  assert.equal(mustRejoin(ofManager, node, managerOn(91)), false);
+  assert.equal(mustRejoin(onDay(91), node), true);
+  assert.equal(mustRejoin(onDay(89), node), false);
+  assert.equal(mustRejoin(onDay(91), ready), false);
+  const ofManager = onDay(91, await certificateOf(Role.MANAGER));
+  assert.equal(mustRejoin(ofManager, node), false);
 });
 
 const shell = async (): Promise<string> => 'SKEIN_OPTIONS="--label a=b"\n';

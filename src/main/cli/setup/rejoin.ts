@@ -1,5 +1,4 @@
 /** Brings back a worker whose certificate has expired, as the same node (SET120). */
-import { millisOf } from '../../../shared/model/time.ts';
 import type { Cluster, Node } from '../../../shared/wire/gen/objects.ts';
 import { NodeRole } from '../../../shared/wire/gen/types.ts';
 import { hasKey } from '../../cluster/ca/returning.ts';
@@ -11,15 +10,14 @@ import { type HostSetup, isReady } from './host-setup.ts';
 import { readUnit } from './node-addresses.ts';
 import { restartToJoin, workingJoinAddress } from './redirect.ts';
 
-/** A manager's certificate needs no token. The nodes' timestamps count too, because this machine's clock may be behind. */
-export function isExpiredWorker({ identity, certificate }: Facts, nodes: readonly Node[]): boolean {
+/** A manager's certificate needs no token. The host's clock counts too, because this machine's may be behind. */
+export function isExpiredWorker({ identity, certificate, nowMs }: Facts): boolean {
   if (identity?.role !== 'worker' || certificate === undefined) return false;
-  const endMs = certificate.validToDate.getTime();
-  return endMs < realEnv.nowMs() || nodes.some(({ meta }) => endMs < millisOf(meta.updatedAt));
+  return certificate.validToDate.getTime() < Math.max(realEnv.nowMs(), nowMs);
 }
 
-export const mustRejoin = (facts: Facts, node: Node, nodes: readonly Node[]): boolean =>
-  !isReady(node, 'worker') && isExpiredWorker(facts, nodes);
+export const mustRejoin = (facts: Facts, node: Node): boolean =>
+  !isReady(node, 'worker') && isExpiredWorker(facts);
 
 /** With any other key than its last one, the host would join as a second node, without its volumes (SET121). */
 export const isReplaced = ({ certificate }: Facts, node: Node): boolean =>
