@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { millisOf } from '../../src/shared/model/time.ts';
+import { hostDate } from '../../src/shared/model/host-time.ts';
 import { newestCopyOf } from '../../src/shared/model/data/volume-moves.ts';
 import { NodeStatusState } from '../../src/shared/wire/gen/types.ts';
 import { type Host, WAIT_MS } from '../../test/support/hosts.ts';
@@ -71,7 +72,7 @@ class Life {
       const { copyFailure: failure } = record;
       if (failure !== undefined && millisOf(failure.at) > afterMs)
         assert.fail(`a copy has failed: ${failure.error}`);
-      const capturedMs = millisOf(newestCopyOf(record)?.capturedAt);
+      const capturedMs = hostDate(newestCopyOf(record)?.capturedAt).getTime();
       if (capturedMs > afterMs) return { capturedMs, completeMs: Date.now() };
     }
     return assert.fail('no copy was made');
@@ -202,7 +203,7 @@ class Life {
     await hosts.node(home)?.kill();
     await home.engine.docker('rm', '--force', container);
     await hosts.swarm.nodeIs(nodeId, NodeStatusState.DOWN, WAIT_MS);
-    const copiedMs = millisOf(newestCopyOf(await site.recordOf(VOLUME))?.capturedAt);
+    const copiedMs = hostDate(newestCopyOf(await site.recordOf(VOLUME))?.capturedAt).getTime();
     await hosts.skein('volume', 'failover', '--yes', VOLUME);
     this.#home = this.#standby;
     const path = await this.#path();

@@ -3,11 +3,11 @@ import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { millisOf } from '../../src/shared/model/time.ts';
 import { whyNoEngine } from '../support/dockerd.ts';
 import { WAIT_MS } from '../support/hosts.ts';
 import { Lab } from '../support/lab.ts';
 import { until } from '../support/until.ts';
+import { hostDate } from '../../src/shared/model/host-time.ts';
 
 const STACK = `x-skein:
   copies: { count: 1, every: 10s, failover: auto, after: 30s }
@@ -68,7 +68,9 @@ test(
     const writtenMs = Date.now();
     await until('both volumes are copied', WAIT_MS, async () => {
       const { volumes } = await lab.swarm.client.volumes.ListNamedVolumes({});
-      return volumes.every(({ record }) => millisOf(record?.standbys[0]?.capturedAt) > writtenMs);
+      return volumes.every(
+        ({ record }) => hostDate(record?.standbys[0]?.capturedAt).getTime() > writtenMs,
+      );
     });
     await until('both volumes are protected', WAIT_MS, async () => {
       assert.match(await skein(lab, 'volume', 'ls'), /failover ready[^]*failover ready/);

@@ -8,7 +8,6 @@ import { loadavg } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import * as v from 'valibot';
-import { millisOf } from '../../src/shared/model/time.ts';
 import { NodeStatusState } from '../../src/shared/wire/gen/types.ts';
 import { flipOnDisk, VICTIM } from '../../src/workers/volumes/testing/damage.ts';
 import { whyNoDisk } from '../../src/workers/volumes/testing/fake-engine.ts';
@@ -18,6 +17,7 @@ import { run } from '../support/run.ts';
 import { BusyDatabase, loadPostgres, writeDatabaseFile } from '../support/shop/busy-database.ts';
 import { whyNoShop } from '../support/shop/shop.ts';
 import { until } from '../support/until.ts';
+import { hostDate } from '../../src/shared/model/host-time.ts';
 
 const SCALE = Number(process.env['SKEIN_TEST_PGBENCH_SCALE'] ?? 1);
 const VOLUME = 'shop_pgdata';
@@ -54,7 +54,8 @@ async function scenario(t: TestContext, lab: Lab, workers: readonly Worker[]): P
     return until('a copy is made', WAIT_MS, async () => {
       const { record, other } = await state();
       const copy = record.standbys.find(
-        ({ place, capturedAt }) => place?.nodeId === other.nodeId && millisOf(capturedAt) > sinceMs,
+        ({ place, capturedAt }) =>
+          place?.nodeId === other.nodeId && hostDate(capturedAt).getTime() > sinceMs,
       );
       return copy && dataOn(other, `${VOLUME}.skein-${copy.directory}`);
     });

@@ -9,7 +9,6 @@ import { join } from 'node:path';
 import { after, before, describe, test, type TestContext } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import * as v from 'valibot';
-import { millisOf } from '../../src/shared/model/time.ts';
 import { NodeStatusState } from '../../src/shared/wire/gen/types.ts';
 import {
   type SetAsideData,
@@ -27,6 +26,7 @@ import { BusyDatabase, loadPostgres, writeDatabaseFile } from '../support/shop/b
 import { whyNoShop } from '../support/shop/shop.ts';
 import { importSkeinImage } from '../support/skein-image.ts';
 import { until } from '../support/until.ts';
+import { hostDate } from '../../src/shared/model/host-time.ts';
 
 const SCALE = Number(process.env['SKEIN_TEST_PGBENCH_SCALE'] ?? 1);
 const VOLUME = 'shop_pgdata';
@@ -361,7 +361,7 @@ describe('a busy database and its volume', { skip: whyNoShop() ?? false }, () =>
     const isLate = home.daemon.description('has not finished within', WAIT_MS);
     await home.daemon.stop();
     const { standbys } = (await volume()).record;
-    const isCopied = standbys.some(({ capturedAt }) => millisOf(capturedAt) >= stoppedMs);
+    const isCopied = standbys.some(({ capturedAt }) => hostDate(capturedAt).getTime() >= stoppedMs);
     assert.ok(isCopied || (await isLate), home.daemon.tail());
     await restart(home);
     await settled();

@@ -41,6 +41,7 @@ function elementType(field: FieldSchema): string {
 }
 
 function fieldType(message: MessageSchema, field: FieldSchema): string {
+  if (field.hostTime) return 'HostTime | undefined';
   if (field.label === 'repeated') return `readonly ${elementType(field)}[]`;
   if (field.label === 'map') return `Readonly<Record<string, ${elementType(field)}>>`;
   if (optionalBytes(message, field)) return 'Uint8Array | undefined';
@@ -96,6 +97,7 @@ function createValue(message: MessageSchema, slot: Slot): string {
       ? `(init.${key} ?? []).map((v) => ${of}(v))`
       : `[...(init.${key} ?? [])]`;
   }
+  if (field.hostTime) return `init.${key} === undefined ? undefined : plainTime(init.${key})`;
   if (field.label === 'map') return createMap(field);
   if (optionalBytes(message, field)) return `init.${key}`;
   if (field.kind === 'scalar' || field.kind === 'enum') return `init.${key} ?? ${scalar(field)[3]}`;
@@ -148,6 +150,7 @@ function writeField(message: MessageSchema, field: FieldSchema): string {
   if (field.label === 'repeated') {
     return `for (let i = ${m}.length - 1; i >= 0; i -= 1) { ${writeOne(field, `${m}[i]!`)} }`;
   }
+  if (field.hostTime) return `if (${m} !== undefined) { ${writeOne(field, `plainTime(${m})`)} }`;
   if (field.always) return writeOne(field, m);
   if (field.kind === 'message' || optionalBytes(message, field)) {
     return `if (${m} !== undefined) { ${writeOne(field, m)} }`;

@@ -212,7 +212,7 @@ describe('commands for moves and copies', () => {
       const request = FailOverVolumeRequest.create({ id, dataAt: timestampOf(atMs) });
       return socket.store.update((tx) => beginFailover(tx, realEnv, request));
     };
-    await assert.rejects(confirm(2000), /an older one would lose more/);
+    await assert.rejects(confirm(2000), /is no longer the newest one/);
     assert.equal(recordOf(id).operation, undefined);
     await confirm(1000);
     assert.equal(recordOf(id).operation?.sourceDirectory, 'c1');

@@ -50,6 +50,17 @@ export type Init<T> = T extends Uint8Array | string | number | bigint | boolean 
         ? { readonly [K in keyof T]: Init<T[K]> }
         : { readonly [K in keyof T]?: Init<T[K]> | undefined };
 
+/**
+ * A Timestamp that may be from a host's clock. Its fields are numbers, but their type allows no arithmetic, so that it
+ * cannot be compared with the leader's times by mistake. Use the functions of model/host-time.ts.
+ */
+export type HostTime = { readonly seconds: number | symbol; readonly nanos: number | symbol };
+
+export const plainTime = ({ seconds = 0, nanos = 0 }: Init<HostTime>) => ({
+  seconds: Number(seconds),
+  nanos: Number(nanos),
+});
+
 /** Field numbers of a map entry. */
 export const ENTRY: ReadonlySet<number> = new Set([1, 2]);
 

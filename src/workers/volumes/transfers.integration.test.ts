@@ -9,7 +9,6 @@ import { Random } from '../../shared/kit/random.ts';
 import { MARKER_FILE, markerText } from '../../shared/model/data/volume-marker.ts';
 import { TransferKind } from '../../shared/wire/gen/volume_jobs.ts';
 import { CopyHistory } from '../../shared/wire/gen/volume_records.ts';
-import { millisOf } from '../../shared/model/time.ts';
 import { PeerConnection } from './peer-connection.ts';
 import {
   heldCopies,
@@ -23,6 +22,7 @@ import {
 } from '../../../test/support/volume-nodes.ts';
 import { RandomWriter } from './testing/random-writer.ts';
 import { describeTree, fill, shell, whyNoCopies } from './testing/trees.ts';
+import { hostDate } from '../../shared/model/host-time.ts';
 
 const { LIVE, FINAL, CAPTURE, DIRECTORY } = TransferKind;
 
@@ -99,7 +99,7 @@ describe('volume jobs', { skip: whyNoCopies(), concurrency: true }, () => {
     assert.equal(describeTree(copy), expected);
     assert.notEqual(describeTree(path), expected);
     assert.equal(sent.progress?.totalBytes, 4);
-    assert.ok((received.capturedAt?.seconds ?? 0) >= Math.floor(startMs / 1000));
+    assert.ok(hostDate(received.capturedAt).getTime() >= Math.floor(startMs));
     await b.restart();
     assert.deepEqual(await b.run(receive), received);
 
@@ -152,7 +152,7 @@ describe('volume jobs', { skip: whyNoCopies(), concurrency: true }, () => {
 
     const aside = await a.run(jobOf({ case: 'setAside', value: {} }, { epoch: 2 }));
     const { ctimeMs } = statSync(join(a.engine.pathOf('data.skein-x'), 'file'), { bigint: true });
-    assert.equal(millisOf(aside.filled[0]?.dataAt), Number(ctimeMs));
+    assert.equal(hostDate(aside.filled[0]?.dataAt).getTime(), Number(ctimeMs));
   });
 
   test(`[VND16] a volume without a pause is copied while it changes, and the task's other volume is paused, seed ${TEST_SEED}`, async (t) => {

@@ -3,7 +3,6 @@ import assert from 'node:assert/strict';
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { millisOf } from '../../../src/shared/model/time.ts';
 import type { Finished } from '../../support/run.ts';
 import { until } from '../../support/until.ts';
 import { copyDisks } from './disk-copies.ts';
@@ -24,6 +23,7 @@ import {
   readStandby,
 } from './stored-orders.ts';
 import { COPY_EVERY_MS } from './traits.ts';
+import { hostDate } from '../../../src/shared/model/host-time.ts';
 
 /** Copies and backups replace each other quickly, and a scheduled backup is often overdue at the boot. */
 const HASTY = ['--copy-every=10s', '--backup-schedule=* * * * *', '--backup-keep=last=1'];
@@ -65,7 +65,9 @@ async function obey({ step, cluster }: Scene, command: string): Promise<Finished
 async function awaitNextCopy({ cluster }: Scene): Promise<void> {
   const sinceMs = Date.now();
   await eventually('the standby has a new copy', async () =>
-    (await cluster.volume()).standbys.some(({ capturedAt }) => millisOf(capturedAt) > sinceMs),
+    (await cluster.volume()).standbys.some(
+      ({ capturedAt }) => hostDate(capturedAt).getTime() > sinceMs,
+    ),
   );
 }
 

@@ -18,7 +18,6 @@ import { hurryCopies } from '../../../src/main/workloads/volumes/moves/last-copi
 import { settingsOf, updatePolicy } from '../../../src/main/workloads/volumes/stored.ts';
 import { confirmPlace, markUnconfirmed } from '../../../src/main/workloads/volumes/unconfirmed.ts';
 import { NODE_MESSAGE } from '../../../src/shared/model/nodes/node-status.ts';
-import { millisOf, secondText } from '../../../src/shared/model/time.ts';
 import { isFailoverReady } from '../../../src/shared/model/data/volume-failover.ts';
 import { containerOf } from '../../../src/shared/spec/edit.ts';
 import { Network } from '../../../src/shared/wire/gen/objects.ts';
@@ -30,6 +29,8 @@ import { NamedVolume } from '../../../src/shared/wire/gen/volumes.ts';
 import { type Options, specOf } from './cluster.ts';
 import type { JobRunner } from './job-runner.ts';
 import { MovingCluster } from './moving-cluster.ts';
+import { hostDate, hostTimeText } from '../../../src/shared/model/host-time.ts';
+import { timestampOf } from '../../../src/shared/model/time.ts';
 
 const AFTER_S = 60;
 
@@ -181,7 +182,7 @@ test('[LEASE4] [LEASE9] a dead node is replaced after the delay, with an event a
         .map(({ action, attributes }) => [action, attributes['copy']]),
     );
   });
-  const copy = secondText(millisOf(cluster.record().standbys[0]?.capturedAt));
+  const copy = hostTimeText(cluster.record().standbys[0]?.capturedAt);
   lab.kill();
   await cluster.pass(AFTER_S - 10);
   assert.match(cluster.errorOf(), /fails over to its copy once the node has been silent for 1m/);
@@ -257,7 +258,7 @@ for (const days of [30, -365]) {
     const times = new Set<number>();
     for (let second = 0; second < 200; second += 1) {
       await cluster.pass(1);
-      times.add(millisOf(cluster.record().standbys[0]?.capturedAt));
+      times.add(hostDate(cluster.record().standbys[0]?.capturedAt).getTime());
     }
     assert.ok(times.size >= 9 && times.size <= 11, `${times.size} copies`);
     await lab.ready();
@@ -449,7 +450,8 @@ test('[VMOV51] a new image is never shown as ready before the standby has it, an
   await cluster.deploy('db', { image: 'db:2' });
   await cluster.pass(120);
   assert.equal(lab.problems(), '');
-  const ageMs = cluster.stage.nowMs() - millisOf(cluster.record().standbys[0]?.capturedAt);
+  const ageMs =
+    cluster.stage.nowMs() - hostDate(cluster.record().standbys[0]?.capturedAt).getTime();
   assert.ok(ageMs < 30_000, 'the pull delays the copies');
   await lab.ready();
   assert.deepEqual([[...shown], store.view(isShownReady)], [[false], true]);
@@ -604,10 +606,10 @@ test('[LEASE16] a node that is about to stop gets one more copy, or the reason w
   const { cluster, home } = await armed({ every: 600 });
   const lastCopy = async () => {
     await cluster.pass(5);
-    const sinceMs = cluster.world.time.nowMs();
+    const since = timestampOf(cluster.world.time.nowMs());
     for (let asked = 0; asked < 50; asked += 1) {
       let copies: ReturnType<typeof hurryCopies> = [];
-      await cluster.write((tx) => void (copies = hurryCopies(tx, home.engine.id, sinceMs)));
+      await cluster.write((tx) => void (copies = hurryCopies(tx, home.engine.id, since)));
       if (copies[0]?.isPending !== true) return copies[0];
       await cluster.pass(0.2);
     }
@@ -617,7 +619,7 @@ test('[LEASE16] a node that is about to stop gets one more copy, or the reason w
   const before = sent();
   const done = await lastCopy();
   await cluster.pass(60);
-  const copy = secondText(millisOf(cluster.record().standbys[0]?.capturedAt));
+  const copy = hostTimeText(cluster.record().standbys[0]?.capturedAt);
   assert.deepEqual([done?.isDone, sent()], [true, before + 1]);
   assert.match(
     done?.loss ?? '',

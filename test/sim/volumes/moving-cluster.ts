@@ -5,7 +5,8 @@ import { beginMove } from '../../../src/main/workloads/volumes/moves/begin.ts';
 import { beginFailover } from '../../../src/main/workloads/volumes/moves/failover.ts';
 import { updatePolicy } from '../../../src/main/workloads/volumes/stored.ts';
 import type { Env } from '../../../src/shared/kit/env.ts';
-import { durationOf, millisOf } from '../../../src/shared/model/time.ts';
+import { durationOf } from '../../../src/shared/model/time.ts';
+import { hostDate } from '../../../src/shared/model/host-time.ts';
 import { VolumeSettings, VolumeStorage } from '../../../src/shared/wire/gen/volume_records.ts';
 import { FailOverVolumeRequest } from '../../../src/shared/wire/gen/volumes.ts';
 import { alone } from '../leader/alone.ts';
@@ -108,7 +109,10 @@ export class MovingCluster extends VolumeCluster {
     return this.write((tx: Transaction) => {
       const { names, dataAt } = beginFailover(tx, this.env, request);
       for (const name of names) {
-        const needed = Math.min(millisOf(dataAt) - WRITE_MS, Number(this.latest.get(name)));
+        const needed = Math.min(
+          hostDate(dataAt).getTime() - WRITE_MS,
+          Number(this.latest.get(name)),
+        );
         this.accept(name, (data) => Number(data) >= needed);
       }
     });

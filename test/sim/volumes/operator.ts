@@ -10,7 +10,8 @@ import { revert } from '../../../src/main/workloads/volumes/moves/revert.ts';
 import { adopt, reset } from '../../../src/main/workloads/volumes/operations.ts';
 import { updatePolicy } from '../../../src/main/workloads/volumes/stored.ts';
 import type { Env } from '../../../src/shared/kit/env.ts';
-import { durationOf, millisOf } from '../../../src/shared/model/time.ts';
+import { durationOf } from '../../../src/shared/model/time.ts';
+import { hostDate } from '../../../src/shared/model/host-time.ts';
 import {
   VolumeRecordState,
   VolumeSettings,
@@ -92,7 +93,8 @@ export class Operator {
     return this.#act('failover', name, (tx, id) => {
       const request = FailOverVolumeRequest.create({ id, nodeId });
       const { names, dataAt, operationId } = beginFailover(tx, this.#env, request);
-      for (const each of names) this.#writes.askSince(each, operationId, millisOf(dataAt));
+      for (const each of names)
+        this.#writes.askSince(each, operationId, hostDate(dataAt).getTime());
     });
   }
 

@@ -21,6 +21,7 @@ import { ReportVolumesRequest } from '../../../src/shared/wire/gen/volumes.ts';
 import type { Options } from './cluster.ts';
 import type { JobRunner } from './job-runner.ts';
 import { MovingCluster } from './moving-cluster.ts';
+import { hostDate } from '../../../src/shared/model/host-time.ts';
 
 const BOTH = ['data', 'wal'];
 
@@ -275,7 +276,8 @@ test('[VMOV11] a standby gets the restored data without waiting for its schedule
   const { cluster, id } = await threeNodes();
   await cluster.setCopies(1, 'data', 3_600_000);
   await cluster.pass(60);
-  const capturedAt = () => cluster.record().standbys[0]?.capturedAt?.seconds ?? assert.fail();
+  const capturedAt = () =>
+    hostDate(cluster.record().standbys[0]?.capturedAt ?? assert.fail()).getTime();
   const before = capturedAt();
   const snapshot = VolumeSnapshot.create({ id: 'restored' });
   cluster.accept('data', (data) => data === 'restored');

@@ -9,7 +9,6 @@ import { copyHistories, volumeRecords } from '../../../src/main/workloads/volume
 import { confirmPlace, markUnconfirmed } from '../../../src/main/workloads/volumes/unconfirmed.ts';
 import { unknownCopiesOf } from '../../../src/shared/model/data/unknown-copies.ts';
 import { newestCopyOf } from '../../../src/shared/model/data/volume-moves.ts';
-import { millisOf } from '../../../src/shared/model/time.ts';
 import { FailOverVolumeRequest } from '../../../src/shared/wire/gen/volumes.ts';
 import { longTest } from '../../support/long.ts';
 import { TEST_SEED } from '../../support/seed.ts';
@@ -17,6 +16,7 @@ import { Choices } from '../leader/choices.ts';
 import { forbidUnknownCopies } from './invariants.ts';
 import { MovingCluster } from './moving-cluster.ts';
 import { snapshotDisk, snapshotStore } from './snapshots.ts';
+import { hostDate } from '../../../src/shared/model/host-time.ts';
 
 const NAMES = ['data', 'logs'];
 
@@ -30,7 +30,9 @@ const standbyOf = (cluster: MovingCluster) =>
 function nextCopy(cluster: MovingCluster): Promise<void> {
   const sinceMs = cluster.world.time.nowMs();
   return cluster.until('there is a new copy', () =>
-    NAMES.every((name) => millisOf(newestCopyOf(cluster.record(name))?.capturedAt) > sinceMs),
+    NAMES.every(
+      (name) => hostDate(newestCopyOf(cluster.record(name))?.capturedAt).getTime() > sinceMs,
+    ),
   );
 }
 

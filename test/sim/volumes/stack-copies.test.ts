@@ -6,7 +6,6 @@ import { planFailover } from '../../../src/main/workloads/volumes/moves/failover
 import { undoneJobsOf } from '../../../src/main/workloads/volumes/restored-data.ts';
 import { updatePolicy, volumeRecords } from '../../../src/main/workloads/volumes/stored.ts';
 import { newestCopyOf, NOT_ENOUGH_SPACE } from '../../../src/shared/model/data/volume-moves.ts';
-import { millisOf } from '../../../src/shared/model/time.ts';
 import { NodeSpecAvailability } from '../../../src/shared/wire/gen/specs.ts';
 import { NodeDescription } from '../../../src/shared/wire/gen/types.ts';
 import {
@@ -18,6 +17,7 @@ import {
 import { FailOverVolumeRequest } from '../../../src/shared/wire/gen/volumes.ts';
 import type { Options } from './cluster.ts';
 import { MovingCluster } from './moving-cluster.ts';
+import { hostDate } from '../../../src/shared/model/host-time.ts';
 
 const LABELS = { 'com.docker.stack.namespace': 'shop', 'com.skein.data': 'shared' };
 const GIB = 2 ** 30;
@@ -27,8 +27,11 @@ async function open() {
   const copyOf = (name: string): string => {
     const { place, capturedAt } =
       newestCopyOf(cluster.record(name)) ?? assert.fail(`${name} has no copy`);
-    assert.ok(cluster.stage.nowMs() - millisOf(capturedAt) < 60_000, `the copy of ${name} is old`);
-    return `${place?.nodeId} ${millisOf(capturedAt)}`;
+    assert.ok(
+      cluster.stage.nowMs() - hostDate(capturedAt).getTime() < 60_000,
+      `the copy of ${name} is old`,
+    );
+    return `${place?.nodeId} ${hostDate(capturedAt).getTime()}`;
   };
   return {
     cluster,

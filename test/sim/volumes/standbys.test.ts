@@ -7,7 +7,6 @@ import { VolumeProblems } from '../../../src/main/status/problems/data/volumes.t
 import { planFailover } from '../../../src/main/workloads/volumes/moves/failover.ts';
 import { tasksMovingTo } from '../../../src/main/workloads/volumes/moves/jobs.ts';
 import { revert } from '../../../src/main/workloads/volumes/moves/revert.ts';
-import { millisOf } from '../../../src/shared/model/time.ts';
 import { newestCopyOf } from '../../../src/shared/model/data/volume-moves.ts';
 import { MountType } from '../../../src/shared/wire/gen/types.ts';
 import { FailOverVolumeRequest, NamedVolume } from '../../../src/shared/wire/gen/volumes.ts';
@@ -15,6 +14,7 @@ import { longTest } from '../../support/long.ts';
 import type { Options } from './cluster.ts';
 import { MovingCluster } from './moving-cluster.ts';
 import { listedVolumes } from './status.ts';
+import { hostDate } from '../../../src/shared/model/host-time.ts';
 
 async function withStandby(options: Options = {}, nodes = 3) {
   const cluster = await MovingCluster.withDb(options, 1n, nodes);
@@ -39,7 +39,7 @@ async function withStandby(options: Options = {}, nodes = 3) {
 }
 
 const copyAgeMs = (cluster: MovingCluster): number =>
-  cluster.stage.nowMs() - millisOf(newestCopyOf(cluster.record())?.capturedAt);
+  cluster.stage.nowMs() - hostDate(newestCopyOf(cluster.record())?.capturedAt).getTime();
 
 test('[VMOV20] a standby asks the registry once for each image, and again when the image is pruned', async () => {
   const { cluster, standby, problems } = await withStandby({

@@ -5,7 +5,6 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isFailoverReady } from '../../../src/shared/model/data/volume-failover.ts';
 import { newestCopyOf } from '../../../src/shared/model/data/volume-moves.ts';
-import { millisOf } from '../../../src/shared/model/time.ts';
 import {
   homeOf,
   hosts,
@@ -18,6 +17,7 @@ import {
 } from '../three-hosts/scenario.ts';
 import { until } from '../until.ts';
 import { readGuide } from './pages.ts';
+import { hostDate } from '../../../src/shared/model/host-time.ts';
 
 const FAILOVERS = 10;
 
@@ -78,7 +78,8 @@ async function failOver(): Promise<void> {
   const sinceMs = Date.now();
   await until('the new orders are copied', WAIT_MS, async () =>
     (await records()).every(
-      (record) => isFailoverReady(record) && millisOf(newestCopyOf(record)?.capturedAt) > sinceMs,
+      (record) =>
+        isFailoverReady(record) && hostDate(newestCopyOf(record)?.capturedAt).getTime() > sinceMs,
     ),
   );
   await until(

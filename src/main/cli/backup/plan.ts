@@ -18,6 +18,11 @@ import { shareTask, tiedGroups } from '../../../shared/model/data/volume-sibling
 import { stackOf } from '../../../shared/stack/labels.ts';
 import type { Node, Service } from '../../../shared/wire/gen/objects.ts';
 import { volumeTitle } from '../../../shared/model/data/volume-titles.ts';
+import {
+  orderOf,
+  positionOfBackup,
+  positionOfCopy,
+} from '../../../shared/model/data/data-order.ts';
 
 export type Choice = {
   readonly id: string | undefined;
@@ -125,9 +130,10 @@ export function consequenceOf(
       : 'the anonymous volume that its service had then';
   const origin = isOfAnother ? `, which is of ${other}` : '';
   const hasNewerCopy = volume?.record?.standbys.some(
-    ({ capturedAt, place }) =>
-      nodes.some(({ id }) => id === place?.nodeId) &&
-      millisOf(capturedAt) > millisOf(dataTimeOf(backup)),
+    (copy) =>
+      copy.directory !== '' &&
+      nodes.some(({ id }) => id === copy.place?.nodeId) &&
+      orderOf(positionOfCopy(copy), positionOfBackup(backup)) === 'newer',
   );
   const hint =
     hasNewerCopy === true && volume !== undefined && isUnavailable(volume)

@@ -10,7 +10,7 @@ import {
 } from '../../../shared/model/backups/restore-points.ts';
 import { millisOf, secondText } from '../../../shared/model/time.ts';
 import type { VolumeBackup } from '../../../shared/wire/gen/backups.ts';
-import { ageText } from '../present/age.ts';
+import { ageText, agoText } from '../present/age.ts';
 import type { Column } from '../present/table.ts';
 import { titleAmong } from '../../../shared/model/data/volume-titles.ts';
 
@@ -18,7 +18,7 @@ export const backupTime = (backup: VolumeBackup): string =>
   secondText(millisOf(dataTimeOf(backup)));
 
 export const backupAge = (backup: VolumeBackup, nowMs: number): string =>
-  `${ageText(nowMs - millisOf(dataTimeOf(backup)))} ago`;
+  agoText(nowMs - millisOf(dataTimeOf(backup)));
 
 export const backupTitle = ({ name, point }: VolumeBackup): string =>
   titleAmong(name, point?.anonymousMounts);

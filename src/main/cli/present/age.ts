@@ -20,6 +20,13 @@ export function ageText(ms: number): string {
   return `${count} ${unit}${count === 1 ? '' : 's'}`;
 }
 
+/** Clocks that are kept in sync differ by less. */
+const CLOCK_SLACK_MS = 60_000;
+
+/** Such as `3 hours ago`. A time from a clock that was ahead has no known age. */
+export const agoText = (ageMs: number): string =>
+  ageMs < -CLOCK_SLACK_MS ? 'dated in the future' : `${ageText(ageMs)} ago`;
+
 const DAY_MS = 86_400_000;
 
 /** For expiry dates, for which whole weeks or months are too coarse. */

@@ -6,7 +6,6 @@ import {
   doubtText,
   unconfirmedDoubt,
 } from '../../../shared/model/data/volume-place.ts';
-import { millisOf, secondText } from '../../../shared/model/time.ts';
 import { directoryVolumeName } from '../../../shared/model/data/volumes.ts';
 import { type NamedVolume, NamedVolumeStatus } from '../../../shared/wire/gen/volumes.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
@@ -20,6 +19,7 @@ import {
 import { allVolumes } from '../../../shared/client/data-notes.ts';
 import type { Warning } from '../../../shared/client/consequences/check.ts';
 import { restoreAdvice } from '../../../shared/model/data/restore-advice.ts';
+import { compareHostTimes, hostTimeText } from '../../../shared/model/host-time.ts';
 
 const { MISSING, NODE_DOWN, NODE_REMOVED, POOL_FAULT } = NamedVolumeStatus;
 const LOST: ReadonlySet<NamedVolumeStatus> = new Set([MISSING, NODE_DOWN, NODE_REMOVED]);
@@ -75,12 +75,12 @@ export function workNotes(
         ({ epoch, replacedBy, writtenAt }) =>
           epoch === record.epoch - 1 &&
           replacedBy !== undefined &&
-          millisOf(writtenAt) > millisOf(replacedBy),
+          compareHostTimes(writtenAt, replacedBy) > 0,
       )
       .map(({ directory, replacedBy, writtenAt }) => ({
         note:
-          `volume ${name} has failed over to a copy of ${secondText(millisOf(replacedBy))}, but its old node's data has writes until ` +
-          `${secondText(millisOf(writtenAt))}. To return to that data, run "skein volume revert ${directoryVolumeName(name, directory)}"`,
+          `volume ${name} has failed over to a copy of ${hostTimeText(replacedBy)}, but its old node's data has writes until ` +
+          `${hostTimeText(writtenAt)}. To return to that data, run "skein volume revert ${directoryVolumeName(name, directory)}"`,
       })),
   ];
 }

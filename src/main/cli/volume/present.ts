@@ -1,6 +1,7 @@
 /** Volumes as table rows and as JSON. */
 import { hasDrills, tookText } from '../../../shared/model/backups/drills.ts';
-import { durationMs, millisOf } from '../../../shared/model/time.ts';
+import { durationMs } from '../../../shared/model/time.ts';
+import { hostAgeMs } from '../../../shared/model/host-time.ts';
 import {
   completeCopiesOf,
   newestCopyOf,
@@ -12,7 +13,6 @@ import {
   mirrorDirectory,
   modeName,
 } from '../../../shared/model/data/volumes.ts';
-import type { Timestamp } from '../../../shared/wire/gen/well-known.ts';
 import {
   type RestoreProof,
   AutomaticFailover,
@@ -24,9 +24,9 @@ import {
 import { NamedVolume, NamedVolumeStatus } from '../../../shared/wire/gen/volumes.ts';
 import type { CaptureCost } from '../../../shared/wire/gen/volume_jobs.ts';
 import { type Json, messageJson, timeText, wordFor } from '../../../shared/spec/message-json.ts';
-import { ageText } from '../present/age.ts';
 import { sizeText } from '../../../shared/kit/size-text.ts';
 import type { Column } from '../present/table.ts';
+import { agoText } from '../present/age.ts';
 import {
   checkText,
   failedChecksOf,
@@ -34,12 +34,14 @@ import {
 } from '../../../shared/model/data/volume-failover.ts';
 import { ANONYMOUS } from '../../../shared/model/data/node-data.ts';
 import { volumeTitle } from '../../../shared/model/data/volume-titles.ts';
+import { positionOfCopy } from '../../../shared/model/data/data-order.ts';
+import { type HostTime, plainTime } from '../../../shared/wire/runtime.ts';
 
 /** A volume, or with `kept` one of its directories on other nodes. */
 export type VolumeRow = NamedVolume & {
   readonly kept?: {
     readonly state: string;
-    readonly at: Timestamp | undefined;
+    readonly at: HostTime | undefined;
     readonly reason: string;
   };
 };
@@ -59,7 +61,7 @@ export function stateText({ status, record, kept }: VolumeRow): string {
 
 export const reasonText = ({ reason }: SetAsideData): string => wordFor(SetAsideDataReason, reason);
 
-const ago = (at: Timestamp | undefined): string => `${ageText(Date.now() - millisOf(at))} ago`;
+const ago = (at: HostTime | undefined): string => agoText(hostAgeMs(at, Date.now()));
 
 function failoverState({
   record,
@@ -75,10 +77,7 @@ function copyText({ record, settings, kept }: VolumeRow): string {
   if (copy === undefined && settings?.copies === undefined) return '';
   const age = copy === undefined ? 'none' : ago(copy.capturedAt);
   const failover = failoverState({ record, settings });
-  const replaced =
-    record &&
-    copy &&
-    replacementAfter(record, { epoch: copy.epoch, atMs: millisOf(copy.capturedAt) });
+  const replaced = record && copy && replacementAfter(record, positionOfCopy(copy));
   const notes = [
     ...(replaced === undefined ? [] : [`before the ${replaced.verb}`]),
     ...(failover === 'manual' ? [] : [`failover ${failover}`]),
@@ -169,7 +168,8 @@ export const REASON_COLUMN: Column<VolumeRow> = {
   cell: ({ kept }) => kept?.reason ?? '',
 };
 
-const timeJson = (at: Timestamp | undefined): Json => (at === undefined ? null : timeText(at));
+const timeJson = (at: HostTime | undefined): Json =>
+  at === undefined ? null : timeText(plainTime(at));
 
 export const proofJson = ({ at, took, backupId, target, node }: RestoreProof): Json => ({
   at: timeJson(at),

@@ -6,11 +6,11 @@ import {
   dataOfStack,
   mismatchSentences,
   newerBackupSentences,
+  unusedCopySentences,
 } from '../../../shared/model/data/failover-mismatch.ts';
 import { referenceOf } from '../../../shared/model/data/volume-reference.ts';
 import { withAllTitles } from '../../../shared/model/data/volume-titles.ts';
 import type { VolumeRecord } from '../../../shared/wire/gen/volume_records.ts';
-import { millisOf } from '../../../shared/model/time.ts';
 import { undoWarning } from '../../../shared/model/data/volume-moves.ts';
 import {
   type FailOverVolumeResponse,
@@ -21,12 +21,13 @@ import { argument } from '../../cli/flags/arguments.ts';
 import { ClientCommand } from '../../cli/base-commands/client-command.ts';
 import { confirm, yesFlag } from '../../cli/confirm.ts';
 import { withCluster } from '../../cli/connection.ts';
-import { ageText } from '../../cli/present/age.ts';
 import { followOperation } from '../../cli/volume/follow.ts';
 import { findTrackedVolume, listVolumes, withTitledErrors } from '../../cli/volume/lookup.ts';
 import { isUnavailable } from '../../cli/volume/notes.ts';
 import { volumeWaitFlags } from '../../cli/volume/wait-flags.ts';
 import { timeoutMsOf } from '../../cli/rollout/wait.ts';
+import { hostAgeMs, hostDate } from '../../../shared/model/host-time.ts';
+import { agoText } from '../../cli/present/age.ts';
 
 export class VolumeFailoverCommand extends ClientCommand {
   static override summary = 'Replace a lost volume with its newest standby copy';
@@ -97,8 +98,7 @@ export class VolumeFailoverCommand extends ClientCommand {
   }
 }
 
-const timeOf = ({ dataAt }: FailOverVolumeResponse): string =>
-  new Date(millisOf(dataAt)).toISOString();
+const timeOf = ({ dataAt }: FailOverVolumeResponse): string => hostDate(dataAt).toISOString();
 
 const planJson = (plan: FailOverVolumeResponse): string =>
   JSON.stringify({
@@ -111,17 +111,18 @@ const planJson = (plan: FailOverVolumeResponse): string =>
     lostMigrations: plan.lostMigrations,
   });
 
-/** The restores that the failover undoes, and the backups that would lose less. */
+/** The restores that the failover undoes, and the backups and copies that may lose less. */
 const copyWarnings = (
   { hostname }: NamedVolume,
   volumes: readonly NamedVolume[],
-  { names, source, dataAt }: FailOverVolumeResponse,
+  { names, source, positions }: FailOverVolumeResponse,
 ): readonly string[] =>
   volumes
     .filter((each) => each.hostname === hostname && names.includes(each.name))
     .flatMap(({ name, record, backupAt }) => [
       record === undefined ? '' : undoWarning(record, source?.nodeId),
-      ...newerBackupSentences(name, { backupAt, dataAt }),
+      ...newerBackupSentences(name, { backupAt, position: positions[name] }),
+      ...(record === undefined ? [] : unusedCopySentences(record, source?.nodeId, positions[name])),
     ])
     .filter((warning) => warning !== '')
     .map((warning) => `${warning}.`);
@@ -157,7 +158,7 @@ function lossText(
 ): string {
   const { names, source, dataAt, uncopiedNames } = plan;
   return [
-    `Everything written to ${names.join(', ')} after ${timeOf(plan)} (${ageText(nowMs - millisOf(dataAt))} ago) ` +
+    `Everything written to ${names.join(', ')} after ${timeOf(plan)} (${agoText(hostAgeMs(dataAt, nowMs))}) ` +
       `will be lost: the tasks restart with the copy on node ${source?.hostname ?? ''}.`,
     ...(status === NamedVolumeStatus.NODE_DOWN
       ? [
@@ -171,7 +172,7 @@ function lossText(
     ),
     ...plan.lostMigrations.map(
       (job) =>
-        `The copy is from before job ${job} last ran. Deploy again afterwards, which runs it again.`,
+        `The copy began before job ${job} last completed, and may lack its changes. Deploy again afterwards, which runs it again.`,
     ),
     ...(plan.startProblem === ''
       ? []

@@ -2,7 +2,6 @@
 import { Flags } from '@oclif/core';
 import { requireFeature } from '../../../shared/client/features.ts';
 import { findLiveNode } from '../../../shared/client/lookup.ts';
-import { millisOf } from '../../../shared/model/time.ts';
 import { directoryVolumeName } from '../../../shared/model/data/volumes.ts';
 import type { SetAsideData } from '../../../shared/wire/gen/volume_records.ts';
 import type { NamedVolume, RevertVolumeResponse } from '../../../shared/wire/gen/volumes.ts';
@@ -17,6 +16,7 @@ import { reasonText } from '../../cli/volume/present.ts';
 import { volumeWaitFlags } from '../../cli/volume/wait-flags.ts';
 import { timeoutMsOf } from '../../cli/rollout/wait.ts';
 import { volumeTitle } from '../../../shared/model/data/volume-titles.ts';
+import { hostDate } from '../../../shared/model/host-time.ts';
 
 type Found = { readonly volume: NamedVolume; readonly data: SetAsideData; readonly name: string };
 
@@ -40,8 +40,8 @@ function findSetAside(volumes: readonly NamedVolume[], reference: string): Found
 }
 
 function consequenceOf({ data }: Found, { names, unchangedNames }: RevertVolumeResponse): string {
-  const at = new Date(
-    millisOf(data.replacedBy === undefined ? data.at : (data.writtenAt ?? data.at)),
+  const at = hostDate(
+    data.replacedBy === undefined ? data.at : (data.writtenAt ?? data.at),
   ).toISOString();
   return [
     `The tasks of ${names.join(', ')} will restart with the data of ${at} from node ` +

@@ -7,6 +7,7 @@ import { newestCopyOf, operationTitle } from '../../../shared/model/data/volume-
 import { routeName, routesOf } from '../../../shared/model/routes/http-routes.ts';
 import { isServer } from '../../../shared/model/services/servers.ts';
 import { durationMs, millisOf } from '../../../shared/model/time.ts';
+import { hostDate } from '../../../shared/model/host-time.ts';
 import { stackOf } from '../../../shared/stack/labels.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import { Problem, type ServiceCondition } from '../../../shared/wire/gen/problems.ts';
@@ -147,7 +148,7 @@ function fateOf(view: View, record: VolumeRecord): string {
   const capturedAt = newestCopyOf(record)?.capturedAt;
   if (isFailoverReady(record) && node !== undefined && capturedAt !== undefined) {
     const atMs = millisOf(node.meta.updatedAt) + durationMs(leaseOf(record)?.after);
-    const copy = utcText(millisOf(capturedAt));
+    const copy = utcText(hostDate(capturedAt).getTime());
     return `volume ${name} fails over at about ${utcText(atMs)} to its copy of ${copy}, unless its node returns`;
   }
   const waits = `volume ${name} waits for node ${home?.hostname ?? ''}`;

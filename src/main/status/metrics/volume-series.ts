@@ -1,5 +1,6 @@
 /** How old the newest backup, standby copy and proven restore of each volume are, and what its captures cost. */
-import { durationMs, millisOf } from '../../../shared/model/time.ts';
+import { durationMs } from '../../../shared/model/time.ts';
+import { hostDate } from '../../../shared/model/host-time.ts';
 import { newestCopyOf } from '../../../shared/model/data/volume-moves.ts';
 import type { NamedVolume } from '../../../shared/wire/gen/volumes.ts';
 import { stackOfUsers } from '../problems/data/volumes.ts';
@@ -8,9 +9,10 @@ import { backupStateOf, drillHealthOf } from '../../workloads/volumes/backup-sta
 import { volumeRecords } from '../../workloads/volumes/stored.ts';
 import type { Samples } from './families.ts';
 import { nodeNames } from './node-names.ts';
+import type { HostTime } from '../../../shared/wire/runtime.ts';
 
-const secondsOf = (time: Parameters<typeof millisOf>[0]): number | undefined =>
-  time && millisOf(time) / 1000;
+const secondsOf = (time: HostTime | undefined): number | undefined =>
+  time && hostDate(time).getTime() / 1000;
 
 /** An empty `stack` selects all volumes. */
 export function addVolumes(

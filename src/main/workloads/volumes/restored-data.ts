@@ -5,7 +5,7 @@ import { lacksWritesAt } from '../../../shared/model/backups/volume-rewinds.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import type { Release } from '../../../shared/wire/gen/releases.ts';
 import { TaskState } from '../../../shared/wire/gen/types.ts';
-import type { VolumeRecord } from '../../../shared/wire/gen/volume_records.ts';
+import type { DataPosition, VolumeRecord } from '../../../shared/wire/gen/volume_records.ts';
 import type { Stored } from '../../cluster/store/record-kind.ts';
 import type { View } from '../../cluster/store/view.ts';
 import { owningStackOf } from './moves/stack-halt.ts';
@@ -63,14 +63,21 @@ export function undoneJobsOf(view: View, stack: string): UndoneJob[] {
   return jobsLacking(view, stack, lacksWritesAt);
 }
 
-/** The names of the awaited jobs that a failover of the volume to a copy of this time would undo (BAK91). */
-export const migrationsSince = (view: View, volume: VolumeRecord, copyMs: number): string[] =>
-  jobsLacking(
+/** The names of the awaited jobs that completed after this copy of the volume began (BAK91). None if that time is unknown. */
+export function migrationsSince(
+  view: View,
+  volume: VolumeRecord,
+  copy: DataPosition | undefined,
+): string[] {
+  if (copy?.earliest === undefined) return [];
+  const copyMs = millisOf(copy.earliest);
+  return jobsLacking(
     view,
     owningStackOf(view, volume),
     ({ name, home }, completedMs) =>
       name === volume.name && home?.nodeId === volume.home?.nodeId && completedMs > copyMs,
   ).map(({ name }) => name);
+}
 
 function jobsLacking(view: View, stack: string, lacks: typeof lacksWritesAt): UndoneJob[] {
   const services = servicesOf(view, stack);

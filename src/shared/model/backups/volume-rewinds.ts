@@ -1,11 +1,13 @@
 /** Which of its past writes a volume still has, after restores and reverts (BAK52). */
 import {
+  type DataPosition,
   type VolumeOperation,
   VolumeOperationKind,
   type VolumeRecord,
   type VolumeRewind,
 } from '../../wire/gen/volume_records.ts';
 import { millisOf, timestampOf } from '../time.ts';
+import { positionOfSource } from '../data/data-order.ts';
 
 const REWINDS_MAX = 20;
 
@@ -13,21 +15,27 @@ const REWINDS_MAX = 20;
 export const isRestore = (operation: VolumeOperation | undefined): boolean =>
   operation?.kind === VolumeOperationKind.RESTORE || operation?.isRevert === true;
 
-/** The record's rewinds once the operation has committed. A failover counts if it may undo a restore, or undoes a migration. */
+/** When the first operation that has rewound the volume since this data was committed. */
+export const replacedAt = (
+  rewinds: readonly VolumeRewind[],
+  { epoch }: DataPosition,
+): VolumeRewind['at'] => rewinds.find((each) => epoch !== 0 && each.epoch >= epoch)?.at;
+
+/** The record's rewinds once its operation has committed. A failover counts if it may undo a restore, or undoes a migration. */
 export function rewindsAfter(
-  { rewinds, setAside, epoch }: VolumeRecord,
-  { kind, isRevert, sourceDirectory, dataAt }: VolumeOperation,
+  record: VolumeRecord,
   nowMs: number,
   undoesMigration = false,
 ): readonly VolumeRewind[] {
-  const counts =
-    kind === VolumeOperationKind.RESTORE || isRevert || rewinds.length > 0 || undoesMigration;
-  if (!counts || dataAt === undefined) return rewinds;
-  // Data is set aside a moment after the commit that has replaced it.
-  const source = setAside.find(({ directory }) => directory === sourceDirectory);
-  const replacedAt = rewinds.find((each) => each.epoch === source?.epoch)?.at ?? dataAt;
-  const to = timestampOf(Math.min(millisOf(dataAt), millisOf(replacedAt)));
-  return [...rewinds, { at: timestampOf(nowMs), to, epoch }].slice(-REWINDS_MAX);
+  const { rewinds, operation, epoch } = record;
+  const position = positionOfSource(record);
+  const counts = isRestore(operation) || rewinds.length > 0 || undoesMigration;
+  if (!counts || position === undefined) return rewinds;
+  const at = timestampOf(nowMs);
+  // Data is set aside a moment after the commit that has replaced it. A copy of an older version has no time.
+  const times = [position.earliest, replacedAt(rewinds, position)].flatMap((time) => time ?? []);
+  const [to = at] = times.toSorted((a, b) => millisOf(a) - millisOf(b));
+  return [...rewinds, { at, to, epoch }].slice(-REWINDS_MAX);
 }
 
 /** Whether the volume's data lacks what was written at this time. */

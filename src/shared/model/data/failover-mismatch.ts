@@ -1,10 +1,17 @@
 /** A failover takes some volumes back to a copy, while the others of their stack keep all writes (BAK57). */
 import { shellQuote } from '../../kit/shell-quote.ts';
-import type { AutomaticFailover, VolumeRecord } from '../../wire/gen/volume_records.ts';
+import {
+  type AutomaticFailover,
+  DataPosition,
+  type VolumeRecord,
+} from '../../wire/gen/volume_records.ts';
 import { type KnownVolume, restoreAdvice } from './restore-advice.ts';
 import { millisOf, secondText } from '../time.ts';
-import { failedOverText, isNewerBackup } from './volume-failover.ts';
+import { failedOverText } from './volume-failover.ts';
 import { referenceOf } from './volume-reference.ts';
+import { byCaptureTime, type DatedData, orderOf, positionOfCopy } from './data-order.ts';
+import { copiesNotOlderThan, fallbacksOf } from './volume-moves.ts';
+import { directoryVolumeName } from './volumes.ts';
 
 /** The stack's volumes that are in use and hold more than sent files. */
 export const dataOfStack = <T extends KnownVolume>(
@@ -45,17 +52,38 @@ export function mismatchSentences(
   ];
 }
 
-/** Empty unless the volume has a backup that is newer than the copy of a failover. */
+/** Empty unless the volume has a backup that is provably newer than the copy of a failover. */
 export function newerBackupSentences(
   name: string,
-  { backupAt, dataAt }: Pick<AutomaticFailover, 'backupAt' | 'dataAt'>,
+  { backupAt, position }: Pick<AutomaticFailover, 'backupAt' | 'position'>,
 ): readonly string[] {
-  if (!isNewerBackup(backupAt, dataAt)) return [];
+  if (orderOf(DataPosition.create({ earliest: backupAt }), position) !== 'newer') return [];
   return [
     `The backup of ${name} from ${secondText(millisOf(backupAt))} is newer than the copy: ` +
       `find its ID with "skein backup ls ${name}", and use it with "skein backup restore ${name} --id ID"`,
   ];
 }
+
+/** Names the standby copies that a failover to the data on this node sets aside. An older leader reports no position, and sets none aside. */
+export function unusedCopySentences(
+  record: VolumeRecord,
+  sourceId: string | undefined,
+  position: DataPosition | undefined,
+): readonly string[] {
+  if (position === undefined) return [];
+  const source = fallbacksOf(record).find(({ place }) => place.nodeId === sourceId);
+  return copiesNotOlderThan(record, position)
+    .filter(({ place, directory }) => place?.nodeId !== sourceId || directory !== source?.directory)
+    .map((copy) => {
+      const is = orderOf(positionOfCopy(copy), position) === 'newer' ? 'is' : 'may be';
+      return `Node ${copy.place?.hostname ?? ''} has a copy of ${record.name} that ${is} newer, which will be set aside as ${directoryVolumeName(record.name, copy.directory)}`;
+    });
+}
+
+const copyOf = ({ position, dataAt }: AutomaticFailover): DatedData => ({
+  position: positionOfCopy({ position, epoch: 0 }),
+  at: dataAt,
+});
 
 /** What an automatic failover has done to the volume and its stack. */
 export function failoverReport(
@@ -63,9 +91,11 @@ export function failoverReport(
   done: AutomaticFailover,
   all: readonly KnownVolume[],
 ): string {
-  const [copyMs, doneMs] = [millisOf(done.dataAt), millisOf(done.at)];
+  const [copyMs, doneMs] = [millisOf(done.position?.earliest), millisOf(done.at)];
   const wentBack = ({ failedOver, rewinds }: VolumeRecord): boolean =>
-    (millisOf(failedOver?.at) >= copyMs && millisOf(failedOver?.dataAt) <= copyMs) ||
+    (failedOver !== undefined &&
+      millisOf(failedOver.at) >= copyMs &&
+      byCaptureTime(copyOf(failedOver), copyOf(done)) >= 0) ||
     rewinds.some(({ at, to }) => millisOf(at) > doneMs && millisOf(to) < doneMs);
   const sentences = mismatchSentences(record, all, (other) => other === record || wentBack(other));
   return [failedOverText(done), ...newerBackupSentences(record.name, done), ...sentences].join(

@@ -7,7 +7,7 @@ import {
   StartedCopies,
   type VolumeRecord,
 } from '../../wire/gen/volume_records.ts';
-import { millisOf } from '../time.ts';
+import { datedSetAside, newestFirst } from './data-order.ts';
 
 const { UNKNOWN_COPY, LAST_COPY } = SetAsideDataReason;
 
@@ -30,7 +30,7 @@ export const unknownCopiesOf = ({
 }: Pick<VolumeRecord, 'setAside'>): readonly SetAsideData[] =>
   setAside
     .filter(({ reason }) => reason === UNKNOWN_COPY)
-    .toSorted((a, b) => millisOf(b.at) - millisOf(a.at));
+    .toSorted((a, b) => newestFirst(datedSetAside(a), datedSetAside(b)));
 
 /** Once a user has decided, unknown copies stay set aside like other displaced data. */
 export const decided = (setAside: readonly SetAsideData[]): readonly SetAsideData[] =>

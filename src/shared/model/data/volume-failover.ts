@@ -6,8 +6,8 @@ import {
   type VolumeLease,
   type VolumeRecord,
 } from '../../wire/gen/volume_records.ts';
-import type { Timestamp } from '../../wire/gen/well-known.ts';
-import { millisOf, secondText } from '../time.ts';
+import { millisOf } from '../time.ts';
+import { hostTimeText } from '../host-time.ts';
 
 /** What a volume's home asks a standby to renew. */
 export type LeaseRequest = { readonly recordId: string; readonly epoch: number };
@@ -73,11 +73,6 @@ export const recentFailoverOf = (
 ): AutomaticFailover | undefined =>
   nowMs - millisOf(failedOver?.at) < FAILED_OVER_MS ? failedOver : undefined;
 
-export const isNewerBackup = (
-  backupAt: Timestamp | undefined,
-  dataAt: Timestamp | undefined,
-): boolean => millisOf(backupAt) > millisOf(dataAt);
-
 export const failedOverText = ({ from, to, dataAt, backupAt }: AutomaticFailover): string =>
   `failed over from node ${from?.hostname ?? ''} to node ${to?.hostname ?? ''}, with the copy of ` +
-  `${secondText(millisOf(dataAt))}. Later writes are ${isNewerBackup(backupAt, dataAt) ? '' : 'only '}in the old node's data, which is set aside when that node is up`;
+  `${hostTimeText(dataAt)}. Later writes are ${backupAt === undefined ? 'only ' : ''}in the old node's data, which is set aside when that node is up`;

@@ -4111,7 +4111,6 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['part', 'part', 160, 'uint32', 'optional'],
     ['other_names', 'otherNames', 161, 'string', 'repeated'],
     ['stack', 'stack', 162, 'string', 'optional'],
-    ['position', 'position', 210, 'skein.v1.DataPosition', 'optional'],
   ],
   'skein.v1.UnconfirmedPlace': [
     ['since', 'since', 1, 'google.protobuf.Timestamp', 'optional'],

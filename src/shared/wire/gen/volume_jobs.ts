@@ -3,6 +3,8 @@ import {
   decodeWith,
   EMPTY_BYTES,
   encodeWith,
+  plainTime,
+  type HostTime,
   type Init,
   type Codec,
   type Reader,
@@ -1165,7 +1167,7 @@ export type VolumeJobStatus = {
   readonly state: VolumeJobStatusState;
   readonly error: string;
   readonly progress: VolumeProgress | undefined;
-  readonly capturedAt: Timestamp | undefined;
+  readonly capturedAt: HostTime | undefined;
   readonly filled: readonly FilledDirectory[];
   readonly changedIds: readonly string[];
   readonly spares: readonly SpareCopy[];
@@ -1180,7 +1182,7 @@ export const VolumeJobStatus: Codec<VolumeJobStatus> = {
       state: init.state ?? 0,
       error: init.error ?? '',
       progress: init.progress === undefined ? undefined : VolumeProgress.create(init.progress),
-      capturedAt: init.capturedAt === undefined ? undefined : Timestamp.create(init.capturedAt),
+      capturedAt: init.capturedAt === undefined ? undefined : plainTime(init.capturedAt),
       filled: (init.filled ?? []).map((v) => FilledDirectory.create(v)),
       changedIds: [...(init.changedIds ?? [])],
       spares: (init.spares ?? []).map((v) => SpareCopy.create(v)),
@@ -1208,7 +1210,7 @@ export const VolumeJobStatus: Codec<VolumeJobStatus> = {
     }
     if (m.capturedAt !== undefined) {
       mark = w.length;
-      Timestamp.write(w, m.capturedAt);
+      Timestamp.write(w, plainTime(m.capturedAt));
       w.close(mark);
       w.varint(42);
     }
@@ -1291,7 +1293,7 @@ export const VolumeJobStatus: Codec<VolumeJobStatus> = {
 
 export type SpareCopy = {
   readonly recordId: string;
-  readonly capturedAt: Timestamp | undefined;
+  readonly capturedAt: HostTime | undefined;
 };
 
 const KNOWN_SpareCopy: ReadonlySet<number> = new Set([1, 2]);
@@ -1300,7 +1302,7 @@ export const SpareCopy: Codec<SpareCopy> = {
   create(init: Init<SpareCopy> = {}): SpareCopy {
     return {
       recordId: init.recordId ?? '',
-      capturedAt: init.capturedAt === undefined ? undefined : Timestamp.create(init.capturedAt),
+      capturedAt: init.capturedAt === undefined ? undefined : plainTime(init.capturedAt),
     };
   },
   encode: (message) => encodeWith(SpareCopy.write, message),
@@ -1309,7 +1311,7 @@ export const SpareCopy: Codec<SpareCopy> = {
     let mark = 0;
     if (m.capturedAt !== undefined) {
       mark = w.length;
-      Timestamp.write(w, m.capturedAt);
+      Timestamp.write(w, plainTime(m.capturedAt));
       w.close(mark);
       w.varint(18);
     }
@@ -1346,7 +1348,7 @@ export const SpareCopy: Codec<SpareCopy> = {
 export type FilledDirectory = {
   readonly recordId: string;
   readonly bytes: number;
-  readonly dataAt: Timestamp | undefined;
+  readonly dataAt: HostTime | undefined;
 };
 
 const KNOWN_FilledDirectory: ReadonlySet<number> = new Set([1, 2, 3]);
@@ -1356,7 +1358,7 @@ export const FilledDirectory: Codec<FilledDirectory> = {
     return {
       recordId: init.recordId ?? '',
       bytes: init.bytes ?? 0,
-      dataAt: init.dataAt === undefined ? undefined : Timestamp.create(init.dataAt),
+      dataAt: init.dataAt === undefined ? undefined : plainTime(init.dataAt),
     };
   },
   encode: (message) => encodeWith(FilledDirectory.write, message),
@@ -1365,7 +1367,7 @@ export const FilledDirectory: Codec<FilledDirectory> = {
     let mark = 0;
     if (m.dataAt !== undefined) {
       mark = w.length;
-      Timestamp.write(w, m.dataAt);
+      Timestamp.write(w, plainTime(m.dataAt));
       w.close(mark);
       w.varint(26);
     }
@@ -1411,7 +1413,7 @@ export const FilledDirectory: Codec<FilledDirectory> = {
 export type HeldCopy = {
   readonly name: string;
   readonly directory: string;
-  readonly capturedAt: Timestamp | undefined;
+  readonly capturedAt: HostTime | undefined;
   readonly bytes: number;
   readonly verified: boolean;
   readonly stamp: CopyStamp | undefined;
@@ -1424,7 +1426,7 @@ export const HeldCopy: Codec<HeldCopy> = {
     return {
       name: init.name ?? '',
       directory: init.directory ?? '',
-      capturedAt: init.capturedAt === undefined ? undefined : Timestamp.create(init.capturedAt),
+      capturedAt: init.capturedAt === undefined ? undefined : plainTime(init.capturedAt),
       bytes: init.bytes ?? 0,
       verified: init.verified ?? false,
       stamp: init.stamp === undefined ? undefined : CopyStamp.create(init.stamp),
@@ -1450,7 +1452,7 @@ export const HeldCopy: Codec<HeldCopy> = {
     }
     if (m.capturedAt !== undefined) {
       mark = w.length;
-      Timestamp.write(w, m.capturedAt);
+      Timestamp.write(w, plainTime(m.capturedAt));
       w.close(mark);
       w.varint(26);
     }
@@ -2033,7 +2035,7 @@ export const ReportVolumeJobsResponse: Codec<ReportVolumeJobsResponse> = {
 };
 
 export type HurryCopiesRequest = {
-  readonly since: Timestamp | undefined;
+  readonly since: HostTime | undefined;
 };
 
 const KNOWN_HurryCopiesRequest: ReadonlySet<number> = new Set([1]);
@@ -2041,7 +2043,7 @@ export const HurryCopiesRequest: Codec<HurryCopiesRequest> = {
   name: 'skein.v1.HurryCopiesRequest',
   create(init: Init<HurryCopiesRequest> = {}): HurryCopiesRequest {
     return {
-      since: init.since === undefined ? undefined : Timestamp.create(init.since),
+      since: init.since === undefined ? undefined : plainTime(init.since),
     };
   },
   encode: (message) => encodeWith(HurryCopiesRequest.write, message),
@@ -2050,7 +2052,7 @@ export const HurryCopiesRequest: Codec<HurryCopiesRequest> = {
     let mark = 0;
     if (m.since !== undefined) {
       mark = w.length;
-      Timestamp.write(w, m.since);
+      Timestamp.write(w, plainTime(m.since));
       w.close(mark);
       w.varint(10);
     }

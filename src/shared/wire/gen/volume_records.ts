@@ -2,6 +2,8 @@
 import {
   decodeWith,
   encodeWith,
+  plainTime,
+  type HostTime,
   type Init,
   type Codec,
   type Reader,
@@ -958,7 +960,7 @@ export const LeaseStandby: Codec<LeaseStandby> = {
 export type AutomaticFailover = {
   readonly from: VolumePlace | undefined;
   readonly to: VolumePlace | undefined;
-  readonly dataAt: Timestamp | undefined;
+  readonly dataAt: HostTime | undefined;
   readonly at: Timestamp | undefined;
   readonly backupAt: Timestamp | undefined;
   readonly position: DataPosition | undefined;
@@ -971,7 +973,7 @@ export const AutomaticFailover: Codec<AutomaticFailover> = {
     return {
       from: init.from === undefined ? undefined : VolumePlace.create(init.from),
       to: init.to === undefined ? undefined : VolumePlace.create(init.to),
-      dataAt: init.dataAt === undefined ? undefined : Timestamp.create(init.dataAt),
+      dataAt: init.dataAt === undefined ? undefined : plainTime(init.dataAt),
       at: init.at === undefined ? undefined : Timestamp.create(init.at),
       backupAt: init.backupAt === undefined ? undefined : Timestamp.create(init.backupAt),
       position: init.position === undefined ? undefined : DataPosition.create(init.position),
@@ -1001,7 +1003,7 @@ export const AutomaticFailover: Codec<AutomaticFailover> = {
     }
     if (m.dataAt !== undefined) {
       mark = w.length;
-      Timestamp.write(w, m.dataAt);
+      Timestamp.write(w, plainTime(m.dataAt));
       w.close(mark);
       w.varint(26);
     }
@@ -1079,7 +1081,7 @@ export type VolumeOperation = {
   readonly source: VolumePlace | undefined;
   readonly sourceDirectory: string;
   readonly snapshot: VolumeSnapshot | undefined;
-  readonly dataAt: Timestamp | undefined;
+  readonly dataAt: HostTime | undefined;
   readonly startedAt: Timestamp | undefined;
   readonly stepAt: Timestamp | undefined;
   readonly round: number;
@@ -1097,12 +1099,11 @@ export type VolumeOperation = {
   readonly part: number;
   readonly otherNames: readonly string[];
   readonly stack: string;
-  readonly position: DataPosition | undefined;
 };
 
 const KNOWN_VolumeOperation: ReadonlySet<number> = new Set([
   1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 30, 140, 141, 160,
-  161, 162, 210,
+  161, 162,
 ]);
 export const VolumeOperation: Codec<VolumeOperation> = {
   name: 'skein.v1.VolumeOperation',
@@ -1118,7 +1119,7 @@ export const VolumeOperation: Codec<VolumeOperation> = {
       source: init.source === undefined ? undefined : VolumePlace.create(init.source),
       sourceDirectory: init.sourceDirectory ?? '',
       snapshot: init.snapshot === undefined ? undefined : VolumeSnapshot.create(init.snapshot),
-      dataAt: init.dataAt === undefined ? undefined : Timestamp.create(init.dataAt),
+      dataAt: init.dataAt === undefined ? undefined : plainTime(init.dataAt),
       startedAt: init.startedAt === undefined ? undefined : Timestamp.create(init.startedAt),
       stepAt: init.stepAt === undefined ? undefined : Timestamp.create(init.stepAt),
       round: init.round ?? 0,
@@ -1136,19 +1137,12 @@ export const VolumeOperation: Codec<VolumeOperation> = {
       part: init.part ?? 0,
       otherNames: [...(init.otherNames ?? [])],
       stack: init.stack ?? '',
-      position: init.position === undefined ? undefined : DataPosition.create(init.position),
     };
   },
   encode: (message) => encodeWith(VolumeOperation.write, message),
   decode: (bytes) => decodeWith('skein.v1.VolumeOperation', VolumeOperation.read, bytes),
   write(w: Writer, m: VolumeOperation): void {
     let mark = 0;
-    if (m.position !== undefined) {
-      mark = w.length;
-      DataPosition.write(w, m.position);
-      w.close(mark);
-      w.varint(1682);
-    }
     if (m.stack !== '') {
       w.string(m.stack);
       w.varint(1298);
@@ -1227,7 +1221,7 @@ export const VolumeOperation: Codec<VolumeOperation> = {
     }
     if (m.dataAt !== undefined) {
       mark = w.length;
-      Timestamp.write(w, m.dataAt);
+      Timestamp.write(w, plainTime(m.dataAt));
       w.close(mark);
       w.varint(90);
     }
@@ -1310,7 +1304,6 @@ export const VolumeOperation: Codec<VolumeOperation> = {
     let _part: number = 0;
     const _otherNames: string[] = [];
     let _stack: string = '';
-    let _position: DataPosition | undefined;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -1407,10 +1400,6 @@ export const VolumeOperation: Codec<VolumeOperation> = {
         case 1298:
           _stack = r.string();
           break;
-        case 1682:
-          _position = DataPosition.read(r, (inner = r.nested(end)));
-          r.leave(inner);
-          break;
         default:
           r.skip(tag, KNOWN_VolumeOperation);
       }
@@ -1444,7 +1433,6 @@ export const VolumeOperation: Codec<VolumeOperation> = {
       part: _part,
       otherNames: _otherNames,
       stack: _stack,
-      position: _position,
     };
   },
 };
@@ -1864,10 +1852,10 @@ export const VolumeOutcome: Codec<VolumeOutcome> = {
 export type VolumeStandby = {
   readonly place: VolumePlace | undefined;
   readonly directory: string;
-  readonly capturedAt: Timestamp | undefined;
+  readonly capturedAt: HostTime | undefined;
   readonly bytes: number;
   readonly spareDirectory: string;
-  readonly triedAt: Timestamp | undefined;
+  readonly triedAt: HostTime | undefined;
   readonly failingSince: Timestamp | undefined;
   readonly verified: boolean;
   readonly epoch: number;
@@ -1882,10 +1870,10 @@ export const VolumeStandby: Codec<VolumeStandby> = {
     return {
       place: init.place === undefined ? undefined : VolumePlace.create(init.place),
       directory: init.directory ?? '',
-      capturedAt: init.capturedAt === undefined ? undefined : Timestamp.create(init.capturedAt),
+      capturedAt: init.capturedAt === undefined ? undefined : plainTime(init.capturedAt),
       bytes: init.bytes ?? 0,
       spareDirectory: init.spareDirectory ?? '',
-      triedAt: init.triedAt === undefined ? undefined : Timestamp.create(init.triedAt),
+      triedAt: init.triedAt === undefined ? undefined : plainTime(init.triedAt),
       failingSince:
         init.failingSince === undefined ? undefined : Timestamp.create(init.failingSince),
       verified: init.verified ?? false,
@@ -1926,7 +1914,7 @@ export const VolumeStandby: Codec<VolumeStandby> = {
     }
     if (m.triedAt !== undefined) {
       mark = w.length;
-      Timestamp.write(w, m.triedAt);
+      Timestamp.write(w, plainTime(m.triedAt));
       w.close(mark);
       w.varint(50);
     }
@@ -1940,7 +1928,7 @@ export const VolumeStandby: Codec<VolumeStandby> = {
     }
     if (m.capturedAt !== undefined) {
       mark = w.length;
-      Timestamp.write(w, m.capturedAt);
+      Timestamp.write(w, plainTime(m.capturedAt));
       w.close(mark);
       w.varint(26);
     }
@@ -2121,7 +2109,7 @@ export const DataPosition: Codec<DataPosition> = {
 };
 
 export type PreviousCopy = {
-  readonly capturedAt: Timestamp | undefined;
+  readonly capturedAt: HostTime | undefined;
   readonly bytes: number;
   readonly epoch: number;
   readonly position: DataPosition | undefined;
@@ -2132,7 +2120,7 @@ export const PreviousCopy: Codec<PreviousCopy> = {
   name: 'skein.v1.PreviousCopy',
   create(init: Init<PreviousCopy> = {}): PreviousCopy {
     return {
-      capturedAt: init.capturedAt === undefined ? undefined : Timestamp.create(init.capturedAt),
+      capturedAt: init.capturedAt === undefined ? undefined : plainTime(init.capturedAt),
       bytes: init.bytes ?? 0,
       epoch: init.epoch ?? 0,
       position: init.position === undefined ? undefined : DataPosition.create(init.position),
@@ -2158,7 +2146,7 @@ export const PreviousCopy: Codec<PreviousCopy> = {
     }
     if (m.capturedAt !== undefined) {
       mark = w.length;
-      Timestamp.write(w, m.capturedAt);
+      Timestamp.write(w, plainTime(m.capturedAt));
       w.close(mark);
       w.varint(10);
     }
@@ -2634,13 +2622,13 @@ export type SetAsideData = {
   readonly place: VolumePlace | undefined;
   readonly directory: string;
   readonly reason: SetAsideDataReason;
-  readonly at: Timestamp | undefined;
+  readonly at: HostTime | undefined;
   readonly bytes: number;
   readonly pending: boolean;
   readonly epoch: number;
   readonly round: number;
-  readonly replacedBy: Timestamp | undefined;
-  readonly writtenAt: Timestamp | undefined;
+  readonly replacedBy: HostTime | undefined;
+  readonly writtenAt: HostTime | undefined;
   readonly position: DataPosition | undefined;
 };
 
@@ -2652,13 +2640,13 @@ export const SetAsideData: Codec<SetAsideData> = {
       place: init.place === undefined ? undefined : VolumePlace.create(init.place),
       directory: init.directory ?? '',
       reason: init.reason ?? 0,
-      at: init.at === undefined ? undefined : Timestamp.create(init.at),
+      at: init.at === undefined ? undefined : plainTime(init.at),
       bytes: init.bytes ?? 0,
       pending: init.pending ?? false,
       epoch: init.epoch ?? 0,
       round: init.round ?? 0,
-      replacedBy: init.replacedBy === undefined ? undefined : Timestamp.create(init.replacedBy),
-      writtenAt: init.writtenAt === undefined ? undefined : Timestamp.create(init.writtenAt),
+      replacedBy: init.replacedBy === undefined ? undefined : plainTime(init.replacedBy),
+      writtenAt: init.writtenAt === undefined ? undefined : plainTime(init.writtenAt),
       position: init.position === undefined ? undefined : DataPosition.create(init.position),
     };
   },
@@ -2674,13 +2662,13 @@ export const SetAsideData: Codec<SetAsideData> = {
     }
     if (m.writtenAt !== undefined) {
       mark = w.length;
-      Timestamp.write(w, m.writtenAt);
+      Timestamp.write(w, plainTime(m.writtenAt));
       w.close(mark);
       w.varint(82);
     }
     if (m.replacedBy !== undefined) {
       mark = w.length;
-      Timestamp.write(w, m.replacedBy);
+      Timestamp.write(w, plainTime(m.replacedBy));
       w.close(mark);
       w.varint(74);
     }
@@ -2702,7 +2690,7 @@ export const SetAsideData: Codec<SetAsideData> = {
     }
     if (m.at !== undefined) {
       mark = w.length;
-      Timestamp.write(w, m.at);
+      Timestamp.write(w, plainTime(m.at));
       w.close(mark);
       w.varint(34);
     }

@@ -3,7 +3,9 @@ import {
   decodeWith,
   ENTRY,
   encodeWith,
+  plainTime,
   setEntry,
+  type HostTime,
   type Init,
   type Codec,
   type Reader,
@@ -1993,7 +1995,7 @@ export type FailOverVolumeRequest = {
   readonly id: string;
   readonly nodeId: string;
   readonly dryRun: boolean;
-  readonly dataAt: Timestamp | undefined;
+  readonly dataAt: HostTime | undefined;
 };
 
 const KNOWN_FailOverVolumeRequest: ReadonlySet<number> = new Set([1, 2, 3, 4]);
@@ -2004,7 +2006,7 @@ export const FailOverVolumeRequest: Codec<FailOverVolumeRequest> = {
       id: init.id ?? '',
       nodeId: init.nodeId ?? '',
       dryRun: init.dryRun ?? false,
-      dataAt: init.dataAt === undefined ? undefined : Timestamp.create(init.dataAt),
+      dataAt: init.dataAt === undefined ? undefined : plainTime(init.dataAt),
     };
   },
   encode: (message) => encodeWith(FailOverVolumeRequest.write, message),
@@ -2014,7 +2016,7 @@ export const FailOverVolumeRequest: Codec<FailOverVolumeRequest> = {
     let mark = 0;
     if (m.dataAt !== undefined) {
       mark = w.length;
-      Timestamp.write(w, m.dataAt);
+      Timestamp.write(w, plainTime(m.dataAt));
       w.close(mark);
       w.varint(34);
     }
@@ -2070,7 +2072,7 @@ export type FailOverVolumeResponse = {
   readonly operationId: string;
   readonly names: readonly string[];
   readonly source: VolumePlace | undefined;
-  readonly dataAt: Timestamp | undefined;
+  readonly dataAt: HostTime | undefined;
   readonly uncopiedNames: readonly string[];
   readonly unverified: boolean;
   readonly startProblem: string;
@@ -2086,7 +2088,7 @@ export const FailOverVolumeResponse: Codec<FailOverVolumeResponse> = {
       operationId: init.operationId ?? '',
       names: [...(init.names ?? [])],
       source: init.source === undefined ? undefined : VolumePlace.create(init.source),
-      dataAt: init.dataAt === undefined ? undefined : Timestamp.create(init.dataAt),
+      dataAt: init.dataAt === undefined ? undefined : plainTime(init.dataAt),
       uncopiedNames: [...(init.uncopiedNames ?? [])],
       unverified: init.unverified ?? false,
       startProblem: init.startProblem ?? '',
@@ -2130,7 +2132,7 @@ export const FailOverVolumeResponse: Codec<FailOverVolumeResponse> = {
     }
     if (m.dataAt !== undefined) {
       mark = w.length;
-      Timestamp.write(w, m.dataAt);
+      Timestamp.write(w, plainTime(m.dataAt));
       w.close(mark);
       w.varint(34);
     }

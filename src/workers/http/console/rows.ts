@@ -26,6 +26,7 @@ import type {
 import { scheduleOf } from '../../../shared/model/services/schedule.ts';
 import { parseStoredImage } from '../../../shared/model/images/stored-images.ts';
 import { millisOf } from '../../../shared/model/time.ts';
+import { hostDate } from '../../../shared/model/host-time.ts';
 import { containerOf } from '../../../shared/spec/edit.ts';
 import { unpinned } from '../../../shared/spec/image-names.ts';
 import { wordFor } from '../../../shared/spec/message-json.ts';
@@ -36,6 +37,7 @@ import type { Release } from '../../../shared/wire/gen/releases.ts';
 import { NodeRole, TaskState, UpdateStatusUpdateState } from '../../../shared/wire/gen/types.ts';
 import type { CpuAndMemory, HostUsage } from '../../../shared/wire/gen/usage.ts';
 import { nodeVersion } from '../../../shared/model/nodes/node-version.ts';
+import type { HostTime } from '../../../shared/wire/runtime.ts';
 
 const TEXT_MAX = 2000;
 const ENDPOINTS_MAX = 50;
@@ -44,8 +46,8 @@ const ENDPOINTS_MAX = 50;
 export const clipped = (text: string, max = TEXT_MAX): string =>
   text.length > max ? `${text.slice(0, max).toWellFormed()}…` : text;
 
-export const timeOf = (time: Parameters<typeof millisOf>[0]): number | null =>
-  Math.round(millisOf(time)) || null;
+export const timeOf = (time: HostTime | undefined): number | null =>
+  hostDate(time).getTime() || null;
 
 /** Rounded, so that noise causes no patch. */
 export const cores = (cpus: number): number => Math.round(cpus * 1000) / 1000;

@@ -5,16 +5,16 @@ import { policyOfStack } from '../../../../shared/model/data/stack-policy.ts';
 import { newestCopyOf } from '../../../../shared/model/data/volume-moves.ts';
 import { referenceOf } from '../../../../shared/model/data/volume-reference.ts';
 import { isAvailable } from '../../../../shared/model/nodes/node-status.ts';
-import { millisOf } from '../../../../shared/model/time.ts';
 import { stackOf } from '../../../../shared/stack/labels.ts';
 import type { Node } from '../../../../shared/wire/gen/objects.ts';
 import { StartCheckState } from '../../../../shared/wire/gen/volume_records.ts';
 import type { NamedVolume } from '../../../../shared/wire/gen/volumes.ts';
 import type { Facts } from './facts.ts';
 import type { Finding, Verdict } from './finding.ts';
+import { hostDate } from '../../../../shared/model/host-time.ts';
 
 const copiedMs = ({ record }: NamedVolume): number =>
-  millisOf(record && newestCopyOf(record)?.capturedAt);
+  hostDate(record && newestCopyOf(record)?.capturedAt).getTime();
 
 /** A volume that could not fail over at all has a finding of its own. */
 const hasStandby = (volume: NamedVolume): boolean =>

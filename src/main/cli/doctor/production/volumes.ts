@@ -2,6 +2,7 @@
 import { skeinCommand } from '../../../../shared/client/diagnosis/diagnosis.ts';
 import { networkDriver } from '../../../../shared/model/networks/networks.ts';
 import { durationMs, durationOf, durationText, millisOf } from '../../../../shared/model/time.ts';
+import { hostAgeMs } from '../../../../shared/model/host-time.ts';
 import { unfenceableText, whyUnfenceable } from '../../../../shared/model/data/unfenceable.ts';
 import {
   checkText,
@@ -114,7 +115,7 @@ function obstacleOf(
 }
 
 function ofFailover(facts: Facts, volume: Volume, copy: VolumeStandby): Verdict {
-  const ageMs = facts.nowMs - millisOf(copy.capturedAt);
+  const ageMs = hostAgeMs(copy.capturedAt, facts.nowMs);
   const loss = lossText(volume, ageMs);
   const failover = skeinCommand('volume', 'failover', referenceOf(volume, facts.volumes));
   const text = `${downText(volume)} until you run "${failover}". ${loss}`;

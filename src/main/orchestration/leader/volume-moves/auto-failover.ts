@@ -8,9 +8,9 @@ import {
   durationText,
   isInFuture,
   millisOf,
-  secondText,
   timestampOf,
 } from '../../../../shared/model/time.ts';
+import { hostAgeMs, hostDate, hostTimeText } from '../../../../shared/model/host-time.ts';
 import { leaseOf } from '../../../../shared/model/data/volume-failover.ts';
 import { CANCELED, operationTitle } from '../../../../shared/model/data/volume-moves.ts';
 import { printable } from '../../../../shared/restic/output.ts';
@@ -97,14 +97,14 @@ function sourceOf({ view, env, ledger, volume, group }: Subject): VolumePlace | 
     copies.find(({ place }) => isUp(view.nodes.get(place?.nodeId ?? ''))) ?? {};
   if (source === undefined)
     return `the nodes with its copies are down (${copies.map(({ place }) => place?.hostname).join(', ')})`;
-  if (isInFuture(millisOf(capturedAt), hostMs(env)))
-    return `its newest usable copy is dated ${secondText(millisOf(capturedAt))}, so a clock is or was wrong`;
+  if (isInFuture(hostDate(capturedAt).getTime(), hostMs(env)))
+    return `its newest usable copy is dated ${hostTimeText(capturedAt)}, so a clock is or was wrong`;
   for (const { id, value } of group) {
     const maxLossMs = durationMs(failoverOf(view, value)?.maxLoss);
     const silentSinceMs =
       hostMs(env) - (isLost(view, value) ? ledger.silentMs(id, source.nodeId) : 0);
-    if (silentSinceMs - millisOf(capturedAt) > maxLossMs)
-      return `its newest usable copy is from ${secondText(millisOf(capturedAt))}, so more than max_loss (${durationText(durationOf(maxLossMs))}) of writes could be lost`;
+    if (hostAgeMs(capturedAt, silentSinceMs) > maxLossMs)
+      return `its newest usable copy is from ${hostTimeText(capturedAt)}, so more than max_loss (${durationText(durationOf(maxLossMs))}) of writes could be lost`;
   }
   return source;
 }
@@ -218,7 +218,7 @@ const promotion =
         ...value,
         lease: value.lease && { ...value.lease, operationId },
       });
-      const copy = secondText(millisOf(value.operation.dataAt));
+      const copy = hostTimeText(value.operation.dataAt);
       log.warn(
         { volume: value.name, standby: source.hostname, copy },
         'began an automatic failover',

@@ -1,7 +1,9 @@
 /** What becomes of a copy that a failover has found deleted, changed or of another time (VMOV22, VMOV58). */
 import { deepEqual } from '../../../../shared/kit/deep-equal.ts';
-import { millisOf, secondText, timestampOf } from '../../../../shared/model/time.ts';
+import { timestampOf } from '../../../../shared/model/time.ts';
+import { hostTimeText } from '../../../../shared/model/host-time.ts';
 import { directoryVolumeName } from '../../../../shared/model/data/volumes.ts';
+import { positionOfSource } from '../../../../shared/model/data/data-order.ts';
 import {
   type VolumeJobStatus,
   VolumeJobStatusState,
@@ -41,10 +43,12 @@ function steppedBack(record: Operated, keepsNewest: boolean): Operated {
 }
 
 /** What is left of a changed copy may be all that there is, so it is never deleted automatically. */
-function setAsideOf({ operation, epoch }: Operated): SetAsideData {
+function setAsideOf(record: Operated): SetAsideData {
+  const { operation, epoch } = record;
+  const position = positionOfSource(record);
   const { source: place, sourceDirectory: directory, dataAt: at, bytes } = operation;
   const reason = SetAsideDataReason.LAST_COPY;
-  return SetAsideData.create({ place, directory, at, bytes, epoch, reason });
+  return SetAsideData.create({ place, directory, at, bytes, epoch, reason, position });
 }
 
 /** The node may have gone back to a snapshot. Its report corrects the standby's record once the operation has ended. */
@@ -59,12 +63,23 @@ function otherTimeOf(members: readonly Member[], check: VolumeJobStatus): Damage
   const advice =
     operation.takeoverId === '' ? '. Run the command again to see what would be lost' : '';
   return {
-    error: `the copy of ${name} on node ${operation.source?.hostname ?? ''} is from ${secondText(millisOf(heldAt(other.id)))}, not ${secondText(millisOf(operation.dataAt))}${advice}`,
+    error: `the copy of ${name} on node ${operation.source?.hostname ?? ''} is from ${hostTimeText(heldAt(other.id))}, not ${hostTimeText(operation.dataAt)}${advice}`,
     recordOf: ({ id, value }) => ({
       ...value,
       setAside: value.setAside.map((data) =>
-        data.directory === value.operation.sourceDirectory
-          ? { ...data, at: heldAt(id) ?? data.at }
+        data.directory === value.operation.sourceDirectory &&
+        heldAt(id) !== undefined &&
+        !deepEqual(heldAt(id), data.at)
+          ? {
+              ...data,
+              at: heldAt(id),
+              position: data.position && {
+                ...data.position,
+                epoch: 0,
+                earliest: undefined,
+                latest: undefined,
+              },
+            }
           : data,
       ),
     }),
@@ -99,7 +114,7 @@ export function damageOf(
       ? `${copy} is damaged: files were removed, added or changed after it was verified, or their content is corrupt. It is set aside as ${directoryVolumeName(name, own.sourceDirectory)}`
       : `${copy} was deleted`;
   });
-  const older = hasOlder ? [`That node has a sound copy of ${secondText(millisOf(olderAt))}`] : [];
+  const older = hasOlder ? [`That node has a sound copy of ${hostTimeText(olderAt)}`] : [];
   const advice = operation.isRevert
     ? members.length > 1
       ? ["Repeating the revert would leave the task's volumes with data from different times"]

@@ -1,12 +1,15 @@
 /** Compares the copies that nodes really hold with the cluster's records (VMOV55 to VMOV58). */
 import { deepEqual } from '../../../../shared/kit/deep-equal.ts';
-import { positionOfStamp } from '../../../../shared/model/data/data-order.ts';
+import {
+  type DatedData,
+  newestFirst,
+  positionOfStamp,
+} from '../../../../shared/model/data/data-order.ts';
 import {
   isKnownCopy,
   startedOn,
   unknownCopiesOf,
 } from '../../../../shared/model/data/unknown-copies.ts';
-import { millisOf } from '../../../../shared/model/time.ts';
 import type { HeldCopy } from '../../../../shared/wire/gen/volume_jobs.ts';
 import {
   type CopyHistory,
@@ -27,6 +30,7 @@ import {
   withStarted,
 } from '../../../workloads/volumes/moves/copy-history.ts';
 import type { Volume } from '../../../workloads/volumes/moves/groups.ts';
+import { emptied } from '../../../workloads/volumes/moves/transitions.ts';
 import {
   copyHistories,
   placeOf,
@@ -68,8 +72,7 @@ function setAside(tx: Transaction, { env }: Context, volume: Volume, copy: Held)
   cancelCopies(tx, [volume]);
   const record = volumeOf(tx, volume.id).value;
   const standbys = record.standbys.map((each) => ({
-    ...each,
-    ...(each.directory === directory && { directory: '', capturedAt: undefined }),
+    ...(each.directory === directory ? emptied(each) : each),
     ...(each.spareDirectory === directory && { spareDirectory: '', previous: undefined }),
   }));
   const others = record.setAside.filter((each) => each.directory !== directory);
@@ -163,6 +166,11 @@ export function accountForCopies(context: Context): Write | undefined {
   return undefined;
 }
 
+const datedHeld = ({ stamp, capturedAt }: HeldCopy): DatedData => ({
+  position: positionOfStamp(stamp),
+  at: capturedAt,
+});
+
 /** A standby that has gone back to a snapshot holds older copies than the record says. */
 function asHeld({ view, reports }: Context, name: string, standby: VolumeStandby): VolumeStandby {
   const directories = [standby.directory, standby.spareDirectory];
@@ -174,7 +182,7 @@ function asHeld({ view, reports }: Context, name: string, standby: VolumeStandby
   if (!held.every(({ stamp }) => isKnownCopy(historyOf(view, name), stamp))) return standby;
   const [newest] = held
     .filter(({ capturedAt }) => capturedAt !== undefined)
-    .toSorted((a, b) => millisOf(b.capturedAt) - millisOf(a.capturedAt));
+    .toSorted((a, b) => newestFirst(datedHeld(a), datedHeld(b)));
   const { directory = '', capturedAt, bytes = 0, verified = false, stamp } = newest ?? {};
   return {
     ...standby,
@@ -184,7 +192,7 @@ function asHeld({ view, reports }: Context, name: string, standby: VolumeStandby
     bytes,
     verified,
     epoch: stamp?.epoch ?? 0,
-    position: positionOfStamp(stamp),
+    position: newest && positionOfStamp(stamp),
     previous: undefined,
     // The next copy is due.
     triedAt: undefined,

@@ -1,6 +1,7 @@
 /** Gathers the facts about an operation, and writes the step that follows from them. */
-import { millisOf, timestampOf } from '../../../../shared/model/time.ts';
+import { timestampOf } from '../../../../shared/model/time.ts';
 import { isWithinNode, operationVerb } from '../../../../shared/model/data/volume-moves.ts';
+import { positionOfSource } from '../../../../shared/model/data/data-order.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
 import { VolumeJobStatusState } from '../../../../shared/wire/gen/volume_jobs.ts';
 import {
@@ -9,6 +10,7 @@ import {
   VolumeOperationKind,
   VolumeOperationStep,
   type VolumePlace,
+  type VolumeRecord,
 } from '../../../../shared/wire/gen/volume_records.ts';
 import type { Stored } from '../../../cluster/store/record-kind.ts';
 import type { TaskRow, View } from '../../../cluster/store/view.ts';
@@ -34,6 +36,7 @@ import {
   type Operated,
   type Transition,
   withLastCopyKept,
+  withUnusedCopiesKept,
 } from '../../../workloads/volumes/moves/transitions.ts';
 import { causeToMove, isLost } from '../../../workloads/volumes/moves/wishes.ts';
 import { writeTransition } from '../../../workloads/volumes/moves/write.ts';
@@ -47,6 +50,7 @@ import { migrationsSince } from '../../../workloads/volumes/restored-data.ts';
 import { failoverOf } from '../../../workloads/volumes/stored.ts';
 import { attachRestored } from '../../../workloads/volumes/node-data/restored.ts';
 import { isLiveInterim } from '../../../workloads/volumes/node-data/attach.ts';
+import { isRestore } from '../../../../shared/model/backups/volume-rewinds.ts';
 
 const { MOVE, FAILOVER, RESTORE } = VolumeOperationKind;
 const { COPYING, STOPPING, SWAPPING } = VolumeOperationStep;
@@ -154,6 +158,12 @@ function factsOf(context: Context, members: Members, operation: VolumeOperation)
 
 type Change = Exclude<Decision, { readonly do: 'wait' | 'choose' }>;
 
+/** Unless the volume is lost, its own data is set aside, and has every write that a copy has. */
+function withEndangeredCopiesKept({ view }: Context, record: Operated): VolumeRecord {
+  if (isRestore(record.operation)) return isLost(view, record) ? withLastCopyKept(record) : record;
+  return record.operation.kind === FAILOVER ? withUnusedCopiesKept(record) : record;
+}
+
 function transitionOf(
   context: Context,
   members: Members,
@@ -188,11 +198,10 @@ function transitionOf(
     case 'commit': {
       const leavesData =
         view.nodes.get(home?.nodeId ?? '') !== undefined && !isSame(view, home, target);
-      const isLastCopy = (operation.kind === RESTORE || operation.isRevert) && isLost(view, value);
-      const record = isLastCopy ? { ...withLastCopyKept(value), operation } : value;
+      const record = { ...withEndangeredCopiesKept(context, value), operation };
       const undoesMigration =
         operation.kind === FAILOVER &&
-        migrationsSince(view, value, millisOf(operation.dataAt)).length > 0;
+        migrationsSince(view, value, positionOfSource(value)).length > 0;
       return committed(record, {
         leavesData,
         undoesMigration,

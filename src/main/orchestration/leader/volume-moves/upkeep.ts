@@ -2,6 +2,7 @@
 import { backoffMs } from '../../../../shared/kit/backoff.ts';
 import { millisOf } from '../../../../shared/model/time.ts';
 import { MOVED_KEEP_MS } from '../../../../shared/model/data/volume-moves.ts';
+import { positionOfSetAside } from '../../../../shared/model/data/data-order.ts';
 import { VolumeJobStatusState } from '../../../../shared/wire/gen/volume_jobs.ts';
 import {
   type SetAsideData,
@@ -48,7 +49,7 @@ function tend(context: Context, volume: Volume, data: SetAsideData): Action {
       record.operation === undefined &&
       record.unconfirmed === undefined &&
       !isLost(view, record);
-    const againMs = millisOf(data.at) + MOVED_KEEP_MS;
+    const againMs = millisOf(positionOfSetAside(data).latest) + MOVED_KEEP_MS;
     if (!mayExpire) return NOTHING;
     return againMs <= env.nowMs() ? replace(undefined, true) : { againMs };
   }

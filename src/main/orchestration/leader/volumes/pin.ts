@@ -40,7 +40,8 @@ import {
   mayStillRunTasks,
 } from '../../../../shared/model/nodes/node-status.ts';
 import { CAUSE_WORDS } from '../../../../shared/model/tasks/task-cause.ts';
-import { durationText, secondText } from '../../../../shared/model/time.ts';
+import { durationText } from '../../../../shared/model/time.ts';
+import { hostTimeText } from '../../../../shared/model/host-time.ts';
 import { isFailoverReady } from '../../../../shared/model/data/volume-failover.ts';
 import { isExpendable } from '../../../workloads/volumes/node-data/kept-volumes.ts';
 import { skeinCommand } from '../../../../shared/client/diagnosis/diagnosis.ts';
@@ -176,7 +177,7 @@ function failoverHint(view: View, record: VolumeRecord): string {
   const after = isFailoverReady(record) ? record.lease?.after : undefined;
   if (after !== undefined)
     return `. It fails over to its copy once the node has been silent for ${durationText(after)}`;
-  const at = secondText(copy.atMs);
+  const at = hostTimeText(copy.at);
   const warning = undoWarning(record);
   return `${warning && `. ${warning}`}${stillServingHint(view, record)}. To use its copy of ${at} on node ${copy.place.hostname}: skein volume failover ${record.name}`;
 }

@@ -1,6 +1,7 @@
 /** The history's events for one commit. */
 import { deepEqual } from '../../../../shared/kit/deep-equal.ts';
-import { millisOf, secondText, timestampOf } from '../../../../shared/model/time.ts';
+import { timestampOf } from '../../../../shared/model/time.ts';
+import { hostTimeText } from '../../../../shared/model/host-time.ts';
 import { stackOf } from '../../../../shared/stack/labels.ts';
 import { HistoryEvent } from '../../../../shared/wire/gen/events.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
@@ -128,7 +129,7 @@ function failoverEvent(change: ObjectChange): HistoryEvent | undefined {
     attributes: {
       from: clipped(from?.hostname ?? ''),
       to: clipped(to?.hostname ?? ''),
-      copy: secondText(millisOf(dataAt)),
+      copy: hostTimeText(dataAt),
     },
     time: at,
   });

@@ -2,23 +2,24 @@
 import { skeinCommand } from '../../../../shared/client/diagnosis/diagnosis.ts';
 import { unknownCopiesOf } from '../../../../shared/model/data/unknown-copies.ts';
 import { directoryVolumeName } from '../../../../shared/model/data/volumes.ts';
-import { millisOf, secondText } from '../../../../shared/model/time.ts';
+import { byCaptureTime, datedSetAside } from '../../../../shared/model/data/data-order.ts';
 import type { SetAsideData, VolumeRecord } from '../../../../shared/wire/gen/volume_records.ts';
 import type { View } from '../../../cluster/store/view.ts';
 import { byId } from '../../../workloads/volumes/moves/groups.ts';
 import { copyHistories, volumeRecords } from '../../../workloads/volumes/stored.ts';
 import type { Found } from '../source.ts';
 import { stackOfServices } from './protections.ts';
+import { hostDate, hostTimeText } from '../../../../shared/model/host-time.ts';
 
 const foundText = (names: readonly string[], { place, at }: SetAsideData): string =>
-  `node ${place?.hostname ?? ''} has a copy of ${names.join(', ')} from ${secondText(millisOf(at))} that the cluster has no record of, ` +
+  `node ${place?.hostname ?? ''} has a copy of ${names.join(', ')} from ${hostTimeText(at)} that the cluster has no record of, ` +
   'as after a return to a snapshot or a cluster backup';
 
 /** After a second return to a snapshot, the newest copy lacks what was written after the first. */
 function othersText(record: VolumeRecord): string {
   const times = unknownCopiesOf(record)
     .slice(1)
-    .map(({ at }) => secondText(millisOf(at)));
+    .map(({ at }) => hostTimeText(at));
   return times.length === 0
     ? ''
     : ` So are earlier ones from ${times.join(', ')}; if the cluster went back more than once, they have other writes.`;
@@ -34,7 +35,10 @@ function ofVolumes(view: View): readonly Found[] {
         .slice(0, 1)
         .map((data) => ({ id, record: value, data })),
     );
-  const groups = Map.groupBy(newest, ({ data }) => `${data.place?.nodeId} ${millisOf(data.at)}`);
+  const groups = Map.groupBy(
+    newest,
+    ({ data }) => `${data.place?.nodeId} ${hostDate(data.at).getTime()}`,
+  );
   return [...groups.values()].flatMap((members): Found[] => {
     const [first] = members;
     if (first === undefined) return [];
@@ -65,7 +69,7 @@ function ofNodes(view: View): readonly Found[] {
   const orphans = copyHistories
     .all(view)
     .flatMap(({ value: { name, orphans: all } }) => all.map((data) => ({ name, data })))
-    .toSorted((a, b) => millisOf(b.data.at) - millisOf(a.data.at));
+    .toSorted((a, b) => byCaptureTime(datedSetAside(a.data), datedSetAside(b.data)));
   const byNode = Map.groupBy(orphans, ({ data }) => data.place?.nodeId ?? '');
   return [...byNode].flatMap(([objectId, members]): Found[] => {
     const data = members[0]?.data;

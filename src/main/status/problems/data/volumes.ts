@@ -6,6 +6,7 @@ import { engineOutageOf } from '../../../../shared/model/nodes/engine-outage.ts'
 import { failoverReport } from '../../../../shared/model/data/failover-mismatch.ts';
 import { isRestarting, NODE_MESSAGE } from '../../../../shared/model/nodes/node-status.ts';
 import { durationMs, millisOf } from '../../../../shared/model/time.ts';
+import { hostDate } from '../../../../shared/model/host-time.ts';
 import {
   CANCELED,
   longStopText,
@@ -140,7 +141,7 @@ function* ofCopies(view: View, { value: record }: Volume, nowMs: number): Iterab
     yield { code: 'copy-failed', sinceMs, lastSeenMs, reason: failureText(failure), command };
   }
   const capturedAt = newestCopyOf(record)?.capturedAt;
-  const lastMs = capturedAt && millisOf(capturedAt);
+  const lastMs = capturedAt && hostDate(capturedAt).getTime();
   const fromMs = Math.max(millisOf(record.since), lastMs ?? configuredMs(view, record));
   const sinceMs = fromMs + 2 * durationMs(copies.every) + COPY_GRACE_MS;
   if (nowMs >= sinceMs) {

@@ -221,7 +221,9 @@ class World {
   async restore(backup: VolumeBackup, name = backup.name): Promise<void> {
     const kind = VolumeOperationKind.RESTORE;
     const operation = VolumeOperation.create({ kind, dataAt: dataTimeOf(backup) });
-    await this.changeVolume(name, (old) => ({ rewinds: rewindsAfter(old, operation, this.nowMs) }));
+    await this.changeVolume(name, (old) => ({
+      rewinds: rewindsAfter({ ...old, operation }, this.nowMs),
+    }));
     const { term, signal } = this;
     const load = async () => new Scheduler(term, NO_STATE, signal);
     await reconcileOnce(term.store, backupsController({ ...term, signal }, load), idOf(name));

@@ -1,7 +1,7 @@
 /** Replaces a lost volume with its newest copy, when a user asks for it (VMOV9). */
 import type { Env } from '../../../../shared/kit/env.ts';
+import { deepEqual } from '../../../../shared/kit/deep-equal.ts';
 import { isAvailable } from '../../../../shared/model/nodes/node-status.ts';
-import { millisOf, timestampOf } from '../../../../shared/model/time.ts';
 import { type Fallback, fallbacksOf } from '../../../../shared/model/data/volume-moves.ts';
 import { failedPrecondition } from '../../../../shared/rpc/refusals.ts';
 import {
@@ -19,6 +19,7 @@ import { failoverGroupOf, taskGroupOf, type Volume } from './groups.ts';
 import { checkOn, currentChecks, whyNotPassed } from './start-checks.ts';
 import { isLost, isUp } from './wishes.ts';
 import { restoreAdvice } from '../../../../shared/model/data/restore-advice.ts';
+import { byCaptureTime } from '../../../../shared/model/data/data-order.ts';
 import { migrationsSince } from '../restored-data.ts';
 import { knownVolumes } from '../known-volumes.ts';
 
@@ -89,8 +90,10 @@ export function planFailover(view: View, { id, nodeId }: FailOverVolumeRequest):
     operationId: '',
     names: [...copies.keys()].map(({ value }) => value.name),
     source,
-    dataAt: timestampOf(Math.min(...[...copies.values()].map(({ atMs }) => atMs))),
-    positions: {},
+    dataAt: [...copies.values()].toSorted(byCaptureTime).at(-1)?.at,
+    positions: Object.fromEntries(
+      [...copies].map(([{ value }, { position }]) => [value.name, position]),
+    ),
     uncopiedNames: lost
       .filter((each) => needed.has(each.id) && !copies.has(each))
       .map(({ value }) => value.name),
@@ -98,7 +101,7 @@ export function planFailover(view: View, { id, nodeId }: FailOverVolumeRequest):
     startProblem: startProblemOf(view, volume, source.nodeId, nodeId),
     lostMigrations: [
       ...new Set(
-        [...copies].flatMap(([{ value }, { atMs }]) => migrationsSince(view, value, atMs)),
+        [...copies].flatMap(([{ value }, { position }]) => migrationsSince(view, value, position)),
       ),
     ],
   };
@@ -111,18 +114,17 @@ export function beginFailover(
   request: FailOverVolumeRequest,
 ): FailOverVolumeResponse {
   const { copies, summary } = planFailover(tx, request);
-  if (millisOf(summary.dataAt) < millisOf(request.dataAt)) {
+  if (request.dataAt !== undefined && !deepEqual(summary.dataAt, request.dataAt)) {
     throw failedPrecondition(
       `cannot fail over volume ${summary.names.join(', ')}: the copy that you confirmed is no longer ` +
-        'available, and an older one would lose more. Run the command again',
+        'the newest one that is available. Run the command again',
     );
   }
   const volumes = [...copies.keys()];
   makeWay(tx, env, volumes);
   const operationId = startOperation(tx, env, volumes, (volume) => {
-    const { directory = '', atMs = 0, bytes = 0 } = copies.get(volume) ?? {};
+    const { directory = '', at: dataAt, bytes = 0 } = copies.get(volume) ?? {};
     const target = targetOf(tx, request.nodeId);
-    const dataAt = timestampOf(atMs);
     const { source } = summary;
     return { kind: FAILOVER, source, sourceDirectory: directory, target, dataAt, bytes };
   });

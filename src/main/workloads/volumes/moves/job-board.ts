@@ -6,7 +6,6 @@ import { deepEqual } from '../../../../shared/kit/deep-equal.ts';
 import type { Env } from '../../../../shared/kit/env.ts';
 import { REPORTED_VOLUMES_MAX } from '../../../../shared/lanes/volumes.ts';
 import { mayHaveVolumes } from '../../../../shared/model/data/volumes.ts';
-import { millisOf } from '../../../../shared/model/time.ts';
 import { Code, RpcError } from '../../../../shared/rpc/errors.ts';
 import {
   type HeldCopy,
@@ -26,6 +25,7 @@ import { backupStates } from '../backup-state.ts';
 import { copyHistories, volumeDiscards, volumeRecords } from '../stored.ts';
 import { type JobSecrets, leaseVersions, listJobs, type NodeJob } from './jobs.ts';
 import { hurryCopies } from './last-copies.ts';
+import { hostDate } from '../../../../shared/model/host-time.ts';
 
 /** A job's status, and since when the leader has known its state. */
 export type KnownStatus = VolumeJobStatus & { readonly sinceMs: number };
@@ -83,7 +83,7 @@ const isWellFormed = ({ name, directory, capturedAt, stamp }: HeldCopy): boolean
   /^\w[\w.-]{0,254} \w{1,64} \w{0,64}$/.test(`${name} ${directory} ${stamp?.nodeId ?? ''}`) &&
   Math.max(
     stamp?.number ?? 0,
-    ...[capturedAt, stamp?.startedAt].map((at) => Math.abs(millisOf(at))),
+    ...[capturedAt, stamp?.startedAt].map((at) => Math.abs(hostDate(at).getTime())),
   ) <
     2 ** 47;
 
@@ -113,7 +113,7 @@ export class JobBoard implements JobReports {
         return {};
       },
       HurryCopies: async ({ since }, { nodeId }) => ({
-        volumes: await options.store.update((tx) => hurryCopies(tx, nodeId, millisOf(since))),
+        volumes: await options.store.update((tx) => hurryCopies(tx, nodeId, since)),
       }),
     });
   }

@@ -1,12 +1,18 @@
 /** How a record changes when its operation ends or commits. These functions only compute. */
 import { timestampOf } from '../../../../shared/model/time.ts';
 import {
+  copiesNotOlderThan,
   isWithinNode,
   MOVE_ATTEMPTS,
   newestCopyOf,
   poolDirection,
 } from '../../../../shared/model/data/volume-moves.ts';
 import { decided, unknownCopiesOf } from '../../../../shared/model/data/unknown-copies.ts';
+import {
+  datedCopy,
+  positionOfCopy,
+  positionOfSource,
+} from '../../../../shared/model/data/data-order.ts';
 import type { Timestamp } from '../../../../shared/wire/gen/well-known.ts';
 import { rewindsAfter } from '../../../../shared/model/backups/volume-rewinds.ts';
 import {
@@ -125,16 +131,47 @@ export function failed(record: Operated, error: string, nowMs: number): Transiti
   return { ...ended, record: { ...ended.record, outcome } };
 }
 
+/** The standby without its complete copy. */
+export const emptied = (standby: VolumeStandby): VolumeStandby => ({
+  ...standby,
+  directory: '',
+  capturedAt: undefined,
+  position: undefined,
+});
+
+/** Takes the copies from their standbys, which would overwrite or delete them. */
+function withCopiesKept(record: VolumeRecord, copies: readonly VolumeStandby[]): VolumeRecord {
+  const setAside = copies.map((copy) => {
+    const { place, directory, bytes } = copy;
+    const reason = SetAsideDataReason.LAST_COPY;
+    return SetAsideData.create({
+      place,
+      directory,
+      bytes,
+      reason,
+      epoch: record.epoch,
+      ...datedCopy(copy),
+    });
+  });
+  const standbys = record.standbys.map((each) => (copies.includes(each) ? emptied(each) : each));
+  return { ...record, standbys, setAside: [...record.setAside, ...setAside] };
+}
+
 /** Before other data replaces a lost volume: the next copy would overwrite all that is left of it. */
 export function withLastCopyKept(record: VolumeRecord): VolumeRecord {
-  const copy = newestCopyOf(record);
-  if (copy === undefined) return record;
-  const { place, directory, bytes, capturedAt: at } = copy;
-  const reason = SetAsideDataReason.LAST_COPY;
-  const data = SetAsideData.create({ place, directory, bytes, at, reason, epoch: record.epoch });
-  const emptied = { ...copy, directory: '', capturedAt: undefined };
-  const standbys = record.standbys.map((each) => (each === copy ? emptied : each));
-  return { ...record, standbys, setAside: [...record.setAside, data] };
+  const newest = newestCopyOf(record);
+  if (newest === undefined) return record;
+  const others = copiesNotOlderThan(record, positionOfCopy(newest));
+  return withCopiesKept(record, [...new Set([newest, ...others])]);
+}
+
+/** Before a failover commits: keeps the copies that may have writes which its source lacks (VMOV121). */
+export function withUnusedCopiesKept(record: Operated): VolumeRecord {
+  const copies = copiesNotOlderThan(record, positionOfSource(record));
+  return withCopiesKept(
+    record,
+    copies.filter((copy) => copy !== sourceStandbyOf(record)),
+  );
 }
 
 /** The standby whose copy a failover uses; undefined for data that was set aside. */
@@ -151,9 +188,7 @@ export function withoutSource(record: Operated): Operated {
     place?.nodeId === source?.nodeId && directory === sourceDirectory;
   return {
     ...record,
-    standbys: record.standbys.map((each) =>
-      isSource(each) ? { ...each, directory: '', capturedAt: undefined } : each,
-    ),
+    standbys: record.standbys.map((each) => (isSource(each) ? emptied(each) : each)),
     setAside: record.setAside.filter((each) => !isSource(each)),
   };
 }
@@ -207,7 +242,7 @@ export function committed(
       unswapped: undefined,
       unconfirmed: undefined,
       jointRestore: replacesData ? joint : record.jointRestore,
-      rewinds: rewindsAfter(record, operation, nowMs, undoesMigration),
+      rewinds: rewindsAfter(record, nowMs, undoesMigration),
       failedOver:
         operation.takeoverId === ''
           ? record.failedOver
@@ -217,10 +252,10 @@ export function committed(
               dataAt: operation.dataAt,
               at: step.stepAt,
               backupAt,
-              position: operation.position,
+              position: positionOfSource(record),
             },
       standbys: record.standbys
-        .map((each) => (isUsed(each) ? { ...each, directory: '', capturedAt: undefined } : each))
+        .map((each) => (isUsed(each) ? emptied(each) : each))
         // Their copies have the data that was replaced, so the next ones are due at once.
         .map((each) => (replacesData ? { ...each, triedAt: undefined } : each)),
       setAside: [

@@ -1,6 +1,8 @@
 /** Which standbys a volume keeps, and when each gets its next copy (VMOV7, VMOV8). */
 import { millisOf } from '../../../../../shared/model/time.ts';
+import { hostDate } from '../../../../../shared/model/host-time.ts';
 import type { VolumeStandby } from '../../../../../shared/wire/gen/volume_records.ts';
+import { newestCopyFirst } from '../../../../../shared/model/data/data-order.ts';
 
 /** A standby that gets no copy for this long is replaced. */
 export const REPLACE_AFTER_MS = 30 * 60_000;
@@ -36,7 +38,7 @@ export function selectStandbys(
     (failingSince === undefined || nowMs - millisOf(failingSince) < REPLACE_AFTER_MS);
   const present = all
     .filter(({ node }) => node !== 'gone')
-    .toSorted((a, b) => millisOf(b.standby.capturedAt) - millisOf(a.standby.capturedAt));
+    .toSorted((a, b) => newestCopyFirst(a.standby, b.standby));
   const best = present
     .filter(isSound)
     .toSorted((a, b) => Number(a.node === 'unable') - Number(b.node === 'unable'))
@@ -66,6 +68,7 @@ export function dueAtMs(
   everyMs: number,
   changedMs = 0,
 ): number {
-  if (triedAt === undefined || (failingSince && changedMs > millisOf(triedAt))) return 0;
-  return millisOf(triedAt) + (failingSince === undefined ? everyMs : Math.min(everyMs, RETRY_MS));
+  const triedMs = hostDate(triedAt).getTime();
+  if (triedAt === undefined || (failingSince && changedMs > triedMs)) return 0;
+  return triedMs + (failingSince === undefined ? everyMs : Math.min(everyMs, RETRY_MS));
 }
