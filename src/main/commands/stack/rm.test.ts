@@ -2,12 +2,16 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { MOUNTS_PLUGIN } from '../../../shared/model/data/mount-labels.ts';
+import { DIRECTORY_ORIGIN_LABEL } from '../../../shared/model/data/sent-archives.ts';
+import { RUNTIME_PLUGIN } from '../../../shared/model/nodes/plugins.ts';
+import { UpdateServiceRequestRollback } from '../../../shared/wire/gen/control.ts';
+import { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import { storedImageReference } from '../../../shared/model/images/stored-images.ts';
 import { VolumeBackupState } from '../../../shared/wire/gen/backups.ts';
 import { ImageRecord } from '../../../shared/wire/gen/images.ts';
 import { BindRecord, ServiceMountsRecord } from '../../../shared/wire/gen/mounts.ts';
-import { Node, Service } from '../../../shared/wire/gen/objects.ts';
-import { MountType, NodeStatusState } from '../../../shared/wire/gen/types.ts';
+import { Node, Service, Task } from '../../../shared/wire/gen/objects.ts';
+import { MountType, NodeStatusState, TaskState } from '../../../shared/wire/gen/types.ts';
 import { VolumeMode, VolumeRecord } from '../../../shared/wire/gen/volume_records.ts';
 import type { ReportedVolume } from '../../../shared/wire/gen/volumes.ts';
 import type { Init } from '../../../shared/wire/runtime.ts';
@@ -17,6 +21,7 @@ import { Channel } from '../../cluster/rpc/client.ts';
 import { realEnv } from '../../env.ts';
 import { imageRecords, IMAGES } from '../../workloads/images/stored.ts';
 import { backupStates } from '../../workloads/volumes/backup-state.ts';
+import { volumeDeclarations } from '../../workloads/volumes/declarations.ts';
 import { bindRecords, serviceMountsRecords } from '../../workloads/volumes/node-data/stored.ts';
 import { updatePolicy, volumeRecords } from '../../workloads/volumes/stored.ts';
 import { ready, run, useCluster } from '../testing/typed.ts';
@@ -30,8 +35,33 @@ const [M1, W1] = [
 const ANONYMOUS = 'a'.repeat(64);
 const labelsOf = (stack: string) => ({ 'com.docker.stack.namespace': stack });
 
+const DOCKER = { type: RUNTIME_PLUGIN, name: 'docker' };
+
+type Mounted = { own?: string[]; external?: string[]; sent?: string[]; image?: string };
+
+function specOf(name: string, stack: string, mounted: Mounted): ServiceSpec {
+  const { own = [], external = [], sent = [], image = 'web' } = mounted;
+  const mountsOf = (sources: string[], labels: Record<string, string>) =>
+    sources.map((source) => ({
+      type: MountType.VOLUME,
+      source,
+      target: `/${source}`,
+      volumeOptions: { labels },
+    }));
+  const mounts = [
+    ...mountsOf(own, labelsOf(stack)),
+    ...mountsOf(external, {}),
+    ...mountsOf(sent, { ...labelsOf(stack), [DIRECTORY_ORIGIN_LABEL]: '0:0:755' }),
+  ];
+  return ServiceSpec.create({
+    annotations: { name, labels: labelsOf(stack) },
+    mode: { case: 'replicated', value: { replicas: 1n } },
+    task: { runtime: { case: 'container', value: { image, mounts } } },
+  });
+}
+
 async function openLab(t: TestContext) {
-  const engine = { plugins: [{ type: MOUNTS_PLUGIN, name: 'previews' }] };
+  const engine = { plugins: [DOCKER, { type: MOUNTS_PLUGIN, name: 'previews' }] };
   const socket = await openControlSocket({
     nodes: [Node.create({ id: M1.nodeId, status: ready, description: { hostname: 'm1', engine } })],
   });
@@ -58,8 +88,10 @@ async function openLab(t: TestContext) {
     channel[Symbol.dispose]();
     await socket[Symbol.asyncDispose]();
   });
+  await leader.Report({});
   return {
     store,
+    volumes: channel.service('Volumes'),
     faults,
     onDisk: () => [...disk.keys()].toSorted(),
     stored: () => store.view((view) => [...view.resources.all()].map(({ id }) => id).toSorted()),
@@ -74,24 +106,33 @@ async function openLab(t: TestContext) {
       disk.set(name, { name, stack, isLocal, recordId: record ? name : '' });
       await leader.Report({ volumes: [...disk.values()] });
     },
-    service(
-      name: string,
-      stack: string,
-      {
-        own = [],
-        external = [],
-        image = '',
-      }: { own?: string[]; external?: string[]; image?: string },
+    /** Stores the service as version 0.6 has done. */
+    service: (name: string, stack: string, mounted: Mounted) =>
+      store.update((tx) =>
+        tx.services.create(Service.create({ id: name, spec: specOf(name, stack, mounted) })),
+      ),
+    /** Creates or updates service shop_web. */
+    async deploy(
+      mounted: Mounted,
+      rollback: UpdateServiceRequestRollback = UpdateServiceRequestRollback.NONE,
     ) {
-      const mounts = [...own, ...external].map((source) => ({
-        type: MountType.VOLUME,
-        source,
-        volumeOptions: { labels: own.includes(source) ? labelsOf(stack) : {} },
-      }));
-      const task = { runtime: { case: 'container', value: { image, mounts } } } as const;
-      const spec = { annotations: { name, labels: labelsOf(stack) }, task };
-      return store.update((tx) => tx.services.create(Service.create({ id: name, spec })));
+      const control = channel.service('Control');
+      const spec = specOf('shop_web', 'shop', mounted);
+      const known = store.view((view) => view.services.byName('shop_web'));
+      if (known === undefined) return void (await control.CreateService({ spec }));
+      await control.UpdateService({
+        serviceId: known.id,
+        serviceVersion: known.meta.version,
+        spec,
+        rollback,
+      });
     },
+    /** Adds node w1, which has not reported. */
+    worker: (state: NodeStatusState) =>
+      store.update((tx) => {
+        const description = { hostname: 'w1', engine };
+        tx.nodes.create(Node.create({ id: W1.nodeId, status: { state }, description }));
+      }),
   };
 }
 
@@ -148,6 +189,7 @@ test('[VAPI72] it deletes the built images that no other stack uses', async (t) 
   await lab.service('live_web', 'live', { image: shared });
   await lab.service('shop_web', 'shop', { image: own });
   const { stderr } = await lab.rm('--volumes', 'shop');
+  assert.match(stderr, /This also deletes the built images named shop\/web that/);
   assert.match(stderr, /images named shop\/pushed stay.*skein image prune --all/);
   const digits = lab.store.view(imageRecords).map(({ digest }) => digest.slice(-1));
   assert.deepEqual(digits.toSorted(), ['0', '2', '3']);
@@ -162,13 +204,14 @@ for (const isRemovedFirst of [false, true]) {
     await lab.volume('shop_nfs', 'shop', undefined, false);
     await lab.volume('blog_data', 'blog', {});
     await lab.service('shop_web', 'shop', {
-      own: ['shop_own', 'shop_shared', 'shop_dir-site', 'shop_dir-uploads', 'blog_data'],
+      own: ['shop_own', 'shop_shared', 'blog_data'],
+      sent: ['shop_dir-site', 'shop_dir-uploads'],
       external: ['shop_protected', 'shop_given'],
     });
     await lab.service('blog_web', 'blog', { external: ['shop_shared'] });
     if (isRemovedFirst) await lab.rm('shop');
     const { stderr } = await lab.rm('--volumes', '--yes', 'shop');
-    assert.match(stderr, /set-aside data: shop_own\.\n/);
+    assert.match(stderr, /set-aside data: shop_dir-site, shop_own\.\n/);
     assert.match(stderr, /shop_shared stays: service blog_web uses it/);
     assert.match(stderr, /shop_dir-uploads on node m1 stays/);
     await lab.rm('--volumes', '--yes', 'shop');
@@ -185,8 +228,7 @@ for (const isRemovedFirst of [false, true]) {
 
 test('[VAPI74] it fails with what is left, and can be repeated', async (t) => {
   const lab = await openLab(t);
-  const down = { status: { state: NodeStatusState.DOWN }, description: { hostname: 'w1' } };
-  await lab.store.update((tx) => tx.nodes.create(Node.create({ id: W1.nodeId, ...down })));
+  await lab.worker(NodeStatusState.DOWN);
   await assert.rejects(lab.rm('--volumes', '--yes', 'shop'), /any volumes on node w1/);
   await lab.volume('shop_away', 'shop', { home: W1 });
   await lab.volume('shop_copied', 'shop', { standbys: [{ place: W1, directory: 'copy' }] });
@@ -200,14 +242,114 @@ test('[VAPI74] it fails with what is left, and can be repeated', async (t) => {
   };
   const away = 'volume shop_away on node w1: the node is down';
   const copy = 'a copy of volume shop_copied on node w1: the node is down';
-  assert.deepEqual(await left(), [away, 'volume shop_stuck on node m1: volume is in use', copy]);
+  const any = 'any volumes on node w1: the node is down';
+  assert.deepEqual(await left(), [
+    away,
+    'volume shop_stuck on node m1: volume is in use',
+    any,
+    copy,
+  ]);
   assert.deepEqual(lab.onDisk(), ['shop_stuck']);
   lab.faults.clear();
-  assert.deepEqual(await left(), [away, copy]);
+  assert.deepEqual(await left(), [away, any, copy]);
   await lab.store.update((tx) => tx.nodes.remove(W1.nodeId));
   const { stderr } = await lab.rm('--volumes', '--yes', 'shop');
   assert.match(stderr, /shop_away stays on a host that was removed/);
   assert.deepEqual([lab.onDisk(), lab.store.view((view) => volumeRecords.all(view))], [[], []]);
+});
+
+test('[VAPI72] a volume that is reported after the question is not deleted', async (t) => {
+  const lab = await openLab(t);
+  await lab.volume('shop_data', 'shop', {});
+  const { volumes } = await lab.volumes.RemoveStackData({ stack: 'shop', dryRun: true });
+  await lab.volume('shop_late', 'shop');
+  await lab.volume('shop_dir-late', 'shop', { receivesFiles: true });
+  await lab.volume(ANONYMOUS, 'shop');
+  const { left, notes } = await lab.volumes.RemoveStackData({ stack: 'shop', volumes });
+  assert.deepEqual(lab.onDisk(), [ANONYMOUS, 'shop_dir-late', 'shop_late']);
+  assert.deepEqual(left, [
+    'volume shop_dir-late: it was not in the confirmed list',
+    'volume shop_late: it was not in the confirmed list',
+  ]);
+  assert.match(notes.join(), /a{64} stays: it was not in the confirmed list/);
+});
+
+test('[VAPI72] it lists copies and set-aside data, and warns as a plain removal does', async (t) => {
+  const lab = await openLab(t);
+  await lab.volume('shop_data', 'shop', {
+    standbys: [{ place: W1, directory: 'copy' }],
+    setAside: [{ place: W1, directory: 'old' }],
+  });
+  await lab.store.update((tx) => {
+    const mode = { case: 'replicatedJob', value: { totalCompletions: 1n } } as const;
+    const spec = { ...specOf('shop_import', 'shop', {}), mode };
+    tx.services.create(Service.create({ id: 'job', spec }));
+    const [status, desiredState] = [{ state: TaskState.RUNNING }, TaskState.COMPLETE];
+    tx.tasks.create(
+      Task.create({ id: 'run', serviceId: 'job', nodeId: M1.nodeId, status, desiredState }),
+    );
+  });
+  const stopWatching = lab.store.watch(({ changes }) => {
+    if (changes.some(({ kind }) => kind === 'service'))
+      setImmediate(() => void lab.store.update((tx) => tx.tasks.remove('run')));
+  });
+  t.after(stopWatching);
+  const { stderr } = await lab.rm('--volumes', '--yes', 'shop');
+  assert.match(
+    stderr,
+    /deletes standby copy shop_data\.skein-copy on node w1, set-aside data shop_data\.skein-old on node w1\./,
+  );
+  assert.match(stderr, /job shop_import is running/);
+});
+
+test('[VAPI73] a sent directory stays if it has data that cannot be examined', async (t) => {
+  const lab = await openLab(t);
+  const standbys = [{ place: M1, directory: 'copy' }];
+  await lab.volume('shop_dir-restored', 'shop', { setAside: [{ place: M1, directory: 'old' }] });
+  await lab.volume('shop_dir-removed', 'shop', { home: W1, standbys });
+  await lab.volume('shop_dir-missing', 'shop', { home: { ...M1 }, standbys });
+  await lab.deploy({ sent: ['shop_dir-restored', 'shop_dir-removed', 'shop_dir-missing'] });
+  const { stderr } = await lab.rm('--volumes', '--yes', 'shop');
+  assert.match(stderr, /shop_dir-restored stays: .* has data that was set aside/);
+  assert.match(stderr, /shop_dir-removed stays: .* its node was removed/);
+  assert.match(stderr, /shop_dir-missing stays: .* only its standby copies are left/);
+  assert.equal(lab.store.view((view) => volumeRecords.all(view)).length, 3);
+});
+
+test('[VAPI75] the mount, and not the name, makes a volume a sent directory', async (t) => {
+  const lab = await openLab(t);
+  await lab.volume('shop_dir-uploads', 'shop');
+  await lab.volume('shop_dir-cached-uploads', 'shop', {});
+  await lab.deploy({ sent: ['shop_dir-uploads'], own: ['shop_dir-cached-uploads'] });
+  await lab.deploy({});
+  await lab.rm('--volumes', '--yes', 'shop');
+  assert.deepEqual(lab.onDisk(), ['shop_dir-uploads']);
+});
+
+test('[VAPI75] a volume stays external until a deploy declares it as its own', async (t) => {
+  const lab = await openLab(t);
+  for (const name of ['older', 'tracked', 'returned', 'undone']) await lab.volume(name, 'shop', {});
+  await lab.volume('untracked', 'shop');
+  await lab.service('shop_web', 'shop', { external: ['older'], own: ['tracked'] });
+  await lab.deploy({ external: ['tracked', 'untracked', 'returned', 'absent'], own: ['undone'] });
+  await lab.deploy({ external: ['undone'] });
+  await lab.deploy({}, UpdateServiceRequestRollback.PREVIOUS);
+  await lab.deploy({ own: ['returned'] });
+  await lab.rm('--volumes', '--yes', 'shop');
+  await lab.rm('--volumes', '--yes', 'shop');
+  const kept = ['older', 'tracked', 'undone', 'untracked'];
+  assert.deepEqual(lab.onDisk(), kept);
+  const declared = lab.store.view((view) => volumeDeclarations.all(view));
+  assert.deepEqual(declared.map(({ value }) => value.name).toSorted(), kept);
+});
+
+test('[VAPI74] it fails while a node that is up has not reported', async (t) => {
+  const lab = await openLab(t);
+  await lab.worker(NodeStatusState.READY);
+  await assert.rejects(
+    lab.rm('--volumes', 'shop'),
+    /node w1: the node has not reported its volumes/,
+  );
 });
 
 test('[VAPI72] under an older leader it changes nothing', async () => {

@@ -24,7 +24,7 @@ export class StackRmCommand extends ClientCommand {
   static override description =
     'Named volumes stay on the nodes, as do anonymous volumes with the data of a Compose service. Other anonymous volumes are deleted, and so are the releases. ' +
     "With --volumes, the stack's own volumes are deleted too, with their standby copies and set-aside data. External volumes, volumes that other services use, " +
-    'bind-mounted directories and backups stay. If a node with some of the data is down, the command fails and can be repeated.';
+    'bind-mounted directories and backups stay. Only what the command lists is deleted. If a node that may have some of the data is down, the command fails and can be repeated.';
   static override usage = 'stack rm [FLAGS] STACK...';
   static override examples = [
     '<%= config.bin %> <%= command.id %> shop',
@@ -75,20 +75,20 @@ export class StackRmCommand extends ClientCommand {
   ): Promise<void> {
     const plan = await planDataRemoval(cluster, stack);
     for (const note of plan.notes) this.#note(note);
-    if (plan.volumes.length > 0) {
-      const titles = plan.volumes.map((name) => titleAmong(name, plan.anonymousMounts));
+    const titles = plan.volumes.map((name) => titleAmong(name, plan.anonymousMounts));
+    const also =
+      plan.alsoDeleted.length === 0 ? '' : `This also deletes ${plan.alsoDeleted.join(', ')}.`;
+    if (titles.length > 0) {
       const consequence = singleLine(
-        `These volumes of stack ${stack} will be deleted, with their standby copies and set-aside data: ${titles.join(', ')}.`,
+        `These volumes of stack ${stack} will be deleted, with their standby copies and set-aside data: ${titles.join(', ')}. ${also}`.trim(),
       );
       if (flags.yes) this.terminal.err(`${consequence}\n`);
       await confirm(flags, consequence);
-    }
-    const { notes, left, wasFound } = await removeStackWithData(
-      cluster,
-      stack,
-      plan.volumes,
-      lockOptions(this.terminal),
-    );
+    } else if (also !== '') this.terminal.err(`${singleLine(also)}\n`);
+    const { notes, left, wasFound } = await removeStackWithData(cluster, stack, plan.volumes, {
+      ...lockOptions(this.terminal),
+      onWarnings: warnOn(this.terminal),
+    });
     for (const note of new Set(notes).difference(new Set(plan.notes))) this.#note(note);
     // A repeated command must succeed when a returning node has deleted the last copies.
     if (!wasFound && plan.volumes.length + left.length === 0)

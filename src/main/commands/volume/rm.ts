@@ -1,5 +1,6 @@
 /** `skein volume rm`. */
 import { directoryVolumeName, mountedText } from '../../../shared/model/data/volumes.ts';
+import { keptDataTitles } from '../../../shared/model/data/volume-titles.ts';
 import type { NamedVolume } from '../../../shared/wire/gen/volumes.ts';
 import { ClientCommand } from '../../cli/base-commands/client-command.ts';
 import { CommandError } from '../../cli/command-error.ts';
@@ -16,7 +17,7 @@ export class VolumeRmCommand extends ClientCommand {
     'Standby copies and data that was set aside are deleted too; backups are not. To delete only data that ' +
     'was set aside, give its name from "skein volume ls --all". To delete only an unused separate volume, give NAME@NODE. ' +
     'A volume that a service mounts cannot be removed. On a Docker Engine, and on a node that is down, the ' +
-    'data is kept; the command prints how to delete it.';
+    'data is kept; the command prints how to delete it. A new volume of that name does not use the data of a node that was down.';
   static override examples = ['<%= config.bin %> <%= command.id %> shop_data'];
 
   static override usage = 'volume rm [FLAGS] VOLUME...';
@@ -31,12 +32,17 @@ export class VolumeRmCommand extends ClientCommand {
         if (await this.#removeSetAside(cluster, reference, flags)) return;
         if (await this.#removeSeparate(cluster, reference, flags)) return;
         const volume = await findVolume(cluster, reference);
-        const { name, hostname, usedBy } = volume;
+        const { name, hostname, usedBy, record } = volume;
         // The leader checks this too; here it spares the user a question that leads nowhere.
         if (usedBy.length > 0) throw new CommandError(mountedText(name, usedBy));
         const kept = keptRows(volume).length;
+        // Data that a node has yet to set aside stays there.
+        const setAside = record?.setAside.filter(({ pending }) => !pending) ?? [];
+        const titles = record === undefined ? [] : keptDataTitles({ ...record, setAside });
         const also =
-          kept === 0 ? '' : ' So will its standby copies and the data that was set aside.';
+          titles.length === 0
+            ? ''
+            : ` So will its standby copies and the data that was set aside: ${titles.join(', ')}.`;
         if (hostname !== '' || kept > 0)
           await confirm(
             flags,

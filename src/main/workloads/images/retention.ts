@@ -74,6 +74,14 @@ function withoutService(view: View, records: readonly ImageRecord[]): ImageRecor
   return records.filter(({ name, isBuilt }) => isBuilt && !current.has(name));
 }
 
+/** The names of the images that were built for the stack. */
+export const builtImageNamesOf = (view: View, stack: string): ReadonlySet<string> =>
+  new Set(
+    imageRecords(view).flatMap(({ name, isBuilt }) =>
+      isBuilt && isNamedAfter(stack, name) ? name : [],
+    ),
+  );
+
 /** The unused images with the names of a stack's builds. They may have been pushed. */
 export const unusedImagesOf = (view: View, stack: string): ImageRecord[] =>
   unused(

@@ -31,6 +31,7 @@ import { engineOutageOf, outageMessage } from '../../../shared/model/nodes/engin
 import { failedPrecondition } from '../../../shared/rpc/refusals.ts';
 import { nodesOfMachine } from './machines.ts';
 import { isUp } from './moves/wishes.ts';
+import { hasRemovedData, removedData, reviewRemovedData } from './removed-data.ts';
 import { placeOf, volumeRecords } from './stored.ts';
 import { noteReport } from './unconfirmed.ts';
 import { deepEqual } from '../../../shared/kit/deep-equal.ts';
@@ -102,12 +103,14 @@ export class NodeVolumes implements VolumeInventory {
   }
 
   readonly holders = (name: string): readonly VolumeHolder[] =>
-    Array.from(this.named(name), ([nodeId, { isLocal, key, isPooled }]) => ({
-      nodeId,
-      isLocal,
-      ...(!isLocal && key !== '' && { key }),
-      ...(isPooled && { isPooled }),
-    }));
+    [...this.named(name)]
+      .filter(([nodeId]) => !this.#store.head((view) => hasRemovedData(view, nodeId, name)))
+      .map(([nodeId, { isLocal, key, isPooled }]) => ({
+        nodeId,
+        isLocal,
+        ...(!isLocal && key !== '' && { key }),
+        ...(isPooled && { isPooled }),
+      }));
 
   /** The volumes of this name, by node ID. */
   named(name: string): ReadonlyMap<string, ReportedVolume> {
@@ -179,6 +182,7 @@ export class NodeVolumes implements VolumeInventory {
       this.containers.set(nodeId, containers.slice(0, REPORTED_CONTAINERS_MAX));
       this.#onContainers?.();
     }
+    await this.#reviewRemoved(nodeId);
     await this.#believe(nodeId);
     const records = this.#store.head((view) => volumeRecords.all(view));
     await Promise.all(
@@ -191,8 +195,10 @@ export class NodeVolumes implements VolumeInventory {
   /** Has the node delete a volume. Resolves with the reason if it did not, and otherwise with ''. */
   async delete(nodeId: string, name: string, recordId: string): Promise<string> {
     const { error } = await this.#order(nodeId, { name, recordId });
-    if (error === '') this.#forget(nodeId, name);
-    return error;
+    if (error !== '') return error;
+    this.#forget(nodeId, name);
+    await this.#reviewRemoved(nodeId);
+    return '';
   }
 
   async preview(nodeId: string, archive: PlannedArchive): Promise<SentChanges | string> {
@@ -278,6 +284,13 @@ export class NodeVolumes implements VolumeInventory {
     const volumes = new Map(report.volumes);
     volumes.delete(name);
     this.#reports.set(nodeId, { ...report, volumes });
+  }
+
+  async #reviewRemoved(nodeId: string): Promise<void> {
+    const report = this.#reports.get(nodeId);
+    if (report === undefined || this.#store.head((view) => removedData.all(view)).length === 0)
+      return;
+    await this.#store.update((tx) => reviewRemovedData(tx, nodeId, report, this.#env.newId));
   }
 
   async #believe(nodeId: string): Promise<void> {

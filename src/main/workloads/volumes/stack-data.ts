@@ -1,29 +1,18 @@
 /** Which volumes and records are a stack's own, also after its services are gone (VAPI72, VAPI73). */
-import { localVolumesOf } from '../../../shared/model/data/volumes.ts';
 import { declaringStackOf, stackOf } from '../../../shared/stack/labels.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import type { Transaction } from '../../cluster/store/transaction.ts';
 import type { View } from '../../cluster/store/view.ts';
-import { mountsOf, type ServiceMount, serviceMounts } from './mounts.ts';
+import { declarationOf } from './declarations.ts';
+import { serviceMounts } from './mounts.ts';
 import { bindRecords } from './node-data/stored.ts';
 import type { NodeVolumes } from './node-volumes.ts';
 import { volumeRecords } from './stored.ts';
 
-/** The mounts of kept anonymous volumes are not declared either, but the spec does not name them. */
-const isExternal = ({ service, mount }: ServiceMount): boolean =>
-  declaringStackOf(mount) === undefined &&
-  localVolumesOf(service.spec.task).some(({ source }) => source === mount.source);
-
-/** Stores what only the spec of a service says about its data. Call it before the service is removed. */
+/** Gives the service's bind records to its stack. Call it before the service is removed. */
 export function noteRemoval(tx: Transaction, service: Service): void {
   const stack = stackOf(service);
   if (stack === undefined) return;
-  for (const mount of mountsOf(tx, service)) {
-    for (const { id, value } of volumeRecords.find(tx, mount.name)) {
-      if ([stack, ''].includes(value.stack) && value.isExternal !== isExternal(mount))
-        volumeRecords.update(tx, id, { ...value, isExternal: isExternal(mount) });
-    }
-  }
   for (const { id, value } of bindRecords.find(tx, service.spec.annotations.name))
     bindRecords.update(tx, id, { ...value, stack });
 }
@@ -52,8 +41,7 @@ export function whyKept(
   const mounts = serviceMounts(view).get(name) ?? [];
   const other = mounts.find(({ service }) => stackOf(service) !== stack);
   if (other !== undefined) return `service ${other.service.spec.annotations.name} uses it`;
-  if (mounts.length > 0 ? mounts.some(isExternal) : records.some((record) => record.isExternal))
-    return 'it is external';
+  if (declarationOf(view, stack, name, mounts).isExternal) return 'it is external';
   const reported = [...nodes.named(name).values()];
   if (reported.some(({ isLocal }) => !isLocal)) return 'it has a driver or driver options';
   // An older record names no stack (OWN3).

@@ -1,42 +1,35 @@
 /** The leader's part of `stack rm --volumes`. A record stays until its data is gone, so the call can be repeated (VAPI74). */
 import { nodeNames } from '../../../shared/client/diagnosis/diagnosis.ts';
-import { hasMountAbility } from '../../../shared/model/data/mount-labels.ts';
 import { ANONYMOUS } from '../../../shared/model/data/node-data.ts';
-import { isDirectoryVolume } from '../../../shared/model/data/sent-archives.ts';
 import { operationTitle } from '../../../shared/model/data/volume-moves.ts';
-import { isEngineNode } from '../../../shared/model/nodes/engines.ts';
+import { isEngineNode, reportsVolumes } from '../../../shared/model/nodes/engines.ts';
 import { durationMs } from '../../../shared/model/time.ts';
 import { failedPrecondition, required } from '../../../shared/rpc/refusals.ts';
 import { ofStack, stackOf } from '../../../shared/stack/labels.ts';
-import { SentChanges } from '../../../shared/wire/gen/consequences.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../shared/wire/gen/types.ts';
 import {
   type RemoveStackDataRequest,
   RemoveStackDataResponse,
 } from '../../../shared/wire/gen/volumes.ts';
-import type { VolumeRecord } from '../../../shared/wire/gen/volume_records.ts';
 import { realClock } from '../../cluster/rpc/cluster.ts';
-import type { Stored } from '../../cluster/store/record-kind.ts';
 import type { View } from '../../cluster/store/view.ts';
 import { removeUnused, unusedImagesOf } from '../images/retention.ts';
 import { backupStates } from './backup-state.ts';
+import { dropDeclarationsOf } from './declarations.ts';
 import { deleteOn, type DeletionContext, removeRecord } from './deletion.ts';
 import { isUp } from './moves/wishes.ts';
 import { forgetFormerFilesOf } from './node-data/former-files.ts';
-import { anonymousMounts } from './node-data/kept-volumes.ts';
 import { bindRecords } from './node-data/stored.ts';
-import { emptyArchiveFor, showsOnlySentFiles } from './only-sent-files.ts';
 import { isBusy } from './operations.ts';
-import { volumeNamesOf, whyKept } from './stack-data.ts';
+import { volumeNamesOf } from './stack-data.ts';
 import { dropPolicy, dropUnusedStackPolicy } from './stack-policies.ts';
+import { obstacleTo, placesOf, planStackRemoval } from './stack-removal-plan.ts';
 import { placeOf, volumeDiscards, volumeRecords } from './stored.ts';
 
 /** For tasks to stop, after their grace period, and for nodes to delete copies. */
 const WAIT_MS = 60_000;
 const POLL_MS = 200;
-
-const keptNote = (name: string, cause: string): string => `volume ${name} stays: ${cause}`;
 
 export async function removeStackData(
   context: DeletionContext,
@@ -44,19 +37,9 @@ export async function removeStackData(
   signal: AbortSignal,
 ): Promise<RemoveStackDataResponse> {
   const stack = required(request.stack, 'the stack name');
-  if (!request.dryRun) return await new StackRemoval(context, stack, signal).run(request.volumes);
-  return context.store.view((view) => {
-    const volumes: string[] = [];
-    const notes: string[] = [];
-    for (const name of [...volumeNamesOf(view, context.nodes, stack)].toSorted()) {
-      const cause = whyKept(view, context.nodes, stack, name);
-      if (cause !== undefined) notes.push(keptNote(name, cause));
-      else if (!isDirectoryVolume(stack, name)) volumes.push(name);
-    }
-    const mounts = anonymousMounts(view);
-    const mounted = volumes.flatMap((name) => mounts.get(name) ?? []);
-    return { volumes, anonymousMounts: mounted, notes, left: [] };
-  });
+  return request.dryRun
+    ? await planStackRemoval(context, stack)
+    : await new StackRemoval(context, stack, signal).run(request.volumes);
 }
 
 class StackRemoval {
@@ -78,31 +61,43 @@ class StackRemoval {
     if (store.head((view) => ofStack(stack, [...view.services.all()])).length > 0)
       throw failedPrecondition(`cannot remove the volumes of stack ${stack}: it has services`);
     await this.#awaitTasks();
-    const names = store.head((view) => volumeNamesOf(view, nodes, stack)).union(new Set(confirmed));
-    for (const name of [...names].toSorted()) {
-      this.#signal.throwIfAborted();
-      const isMeant =
-        confirmed.includes(name) || ANONYMOUS.test(name) || isDirectoryVolume(stack, name);
-      const cause = store.head((view) => whyKept(view, nodes, stack, name));
-      if (cause === undefined && isMeant) await this.#removeVolume(name);
-      else this.#notes.push(keptNote(name, cause ?? 'it was not in the confirmed list'));
-    }
-    await this.#removeImages();
-    await this.#removeRecords();
-    await this.#awaitCopies();
+    // A node that reports after this point may have volumes that the loop does not see.
     const unreported = store
       .view((view) => [...view.nodes.all()])
       .filter((node) => !nodes.hasReported(node.id));
-    const engines = unreported.filter(isEngineNode);
+    const names = store.head((view) => volumeNamesOf(view, nodes, stack)).union(new Set(confirmed));
+    for (const name of [...names].toSorted()) {
+      this.#signal.throwIfAborted();
+      const obstacle = await obstacleTo(this.#context, stack, name);
+      if (obstacle !== undefined)
+        (obstacle.isTemporary ? this.#left : this.#notes).push(obstacle.text);
+      else if (confirmed.includes(name)) await this.#removeVolume(name);
+      else this.#noteUnconfirmed(name);
+    }
+    this.#noteUnreported(unreported);
+    await this.#removeImages();
+    await this.#removeRecords();
+    await this.#awaitCopies();
+    return RemoveStackDataResponse.create({ notes: this.#notes, left: this.#left });
+  }
+
+  /** A container may first write to an anonymous volume as it stops, which must not fail the command. */
+  #noteUnconfirmed(name: string): void {
+    const cause = 'it was not in the confirmed list';
+    if (!ANONYMOUS.test(name)) this.#left.push(`volume ${name}: ${cause}`);
+    else this.#notes.push(`volume ${name} stays: ${cause}. To delete it, run the command again`);
+  }
+
+  #noteUnreported(nodes: readonly Node[]): void {
+    const engines = nodes.filter(isEngineNode);
     if (engines.length > 0)
       this.#notes.push(
         `cannot check ${nodeNames(engines)} for volumes of which each node has its own`,
       );
-    const down = unreported.filter((node) => !isEngineNode(node) && !isUp(node));
-    if (this.#left.length === 0)
-      for (const node of down)
-        this.#left.push(`any volumes on node ${placeOf(node).hostname}: the node is down`);
-    return RemoveStackDataResponse.create({ notes: this.#notes, left: this.#left });
+    for (const node of nodes.filter(reportsVolumes)) {
+      const cause = isUp(node) ? 'has not reported its volumes yet' : 'is down';
+      this.#left.push(`any volumes on node ${placeOf(node).hostname}: the node ${cause}`);
+    }
   }
 
   /** Resolves with false after the timeout. */
@@ -137,44 +132,14 @@ class StackRemoval {
     );
   }
 
-  /** The record ID that each node's volume is deleted with. The homes come last, so that a record that stays is true. */
-  #placesOf(name: string, records: readonly Stored<VolumeRecord>[]): ReadonlyMap<string, string> {
-    const reported = [...this.#context.nodes.named(name)].flatMap(([nodeId, { stack, recordId }]) =>
-      stack === this.#stack || records.some(({ id }) => id === recordId)
-        ? [[nodeId, recordId] as const]
-        : [],
-    );
-    const former = records.flatMap(({ id, value }) =>
-      value.setAside.flatMap(({ pending, place }) =>
-        pending && place ? [[place.nodeId, id] as const] : [],
-      ),
-    );
-    const homes = new Map(
-      records.flatMap(({ id, value }) => (value.home ? [[value.home.nodeId, id] as const] : [])),
-    );
-    return new Map([
-      ...[...former, ...reported].filter(([nodeId]) => !homes.has(nodeId)),
-      ...homes,
-    ]);
-  }
-
-  /** Under Compose, a sent directory is the user's, and "down --volumes" keeps it. Undefined for any other volume. */
-  async #directoryChanges(node: Node, name: string): Promise<SentChanges | string | undefined> {
-    const { nodes } = this.#context;
-    if (!isDirectoryVolume(this.#stack, name) || nodes.lacks(node.id, name)) return undefined;
-    return hasMountAbility(node, 'previews')
-      ? await nodes.preview(node.id, emptyArchiveFor(name))
-      : SentChanges.create();
-  }
-
   async #removeVolume(name: string): Promise<void> {
-    const { store } = this.#context;
+    const { store, nodes } = this.#context;
     const records = store.head((view) => volumeRecords.find(view, name));
     const operation = records.find(({ value }) => store.head((view) => isBusy(view, value)))?.value
       .operation;
     if (operation !== undefined)
       return void this.#left.push(`volume ${name}: it is ${operationTitle(operation)}`);
-    for (const [nodeId, recordId] of this.#placesOf(name, records)) {
+    for (const [nodeId, recordId] of placesOf(nodes, this.#stack, name, records)) {
       const node = store.view((view) => view.nodes.get(nodeId));
       if (node === undefined) {
         this.#notes.push(
@@ -182,17 +147,11 @@ class StackRemoval {
         );
         continue;
       }
-      const where = `volume ${name} on node ${placeOf(node).hostname}`;
-      const changes = await this.#directoryChanges(node, name);
-      if (typeof changes === 'object' && !showsOnlySentFiles(changes))
-        return void this.#notes.push(
-          `${where} stays: it is a bind-mounted directory, and may have more than the files that were sent. Delete it with "skein volume rm ${name}"`,
+      const { keptBecause } = await deleteOn(this.#context, nodeId, name, recordId);
+      if (keptBecause !== '')
+        return void this.#left.push(
+          `volume ${name} on node ${placeOf(node).hostname}: ${keptBecause}`,
         );
-      const cause =
-        typeof changes === 'string'
-          ? changes
-          : (await deleteOn(this.#context, nodeId, name, recordId)).keptBecause;
-      if (cause !== '') return void this.#left.push(`${where}: ${cause}`);
     }
     for (const { id } of records) await removeRecord(this.#context, id);
     await store.update((tx) => {
@@ -218,7 +177,10 @@ class StackRemoval {
 
   async #removeRecords(): Promise<void> {
     const stack = this.#stack;
-    const files = await this.#context.store.update((tx) => {
+    const { store, nodes } = this.#context;
+    const files = await store.update((tx) => {
+      // While something is left, a node may still report a volume that a declaration protects.
+      if (this.#left.length === 0) dropDeclarationsOf(tx, stack, volumeNamesOf(tx, nodes, stack));
       for (const { id, value } of bindRecords.all(tx))
         if (value.stack === stack && tx.services.byName(value.service) === undefined)
           bindRecords.remove(tx, id);

@@ -43,15 +43,15 @@ export async function planDataRemoval(
   );
 }
 
-/** Also deletes these volumes, and the stack's anonymous volumes, built images and records. The rest may be gone already. */
+/** Also deletes these volumes, and the stack's built images and records. The rest may be gone already. */
 export const removeStackWithData = (
   cluster: Cluster,
   stack: string,
   volumes: readonly string[],
-  options: LockOptions,
+  { onWarnings, ...options }: LockOptions & CheckOptions,
 ): Promise<RemoveStackDataResponse & { readonly wasFound: boolean }> =>
   withStackLock(cluster, { ...options, stack, action: 'removal' }, async (lock) => {
-    const wasFound = await removeLocked(cluster, lock);
+    const wasFound = await removeLocked(cluster, lock, onWarnings);
     const response = await resuming(
       cluster,
       () => cluster.volumes.RemoveStackData({ stack, volumes }, { signal: lock.signal }),

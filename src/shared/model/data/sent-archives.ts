@@ -34,9 +34,15 @@ export const KEPT_FILES_LABEL = LABELS.keptFiles.key;
 /** Begins the names of the engine volumes that hold read-only archives. */
 export const UNPACKED_VOLUME_PREFIX = 'skein-sent-';
 
-/** Whether the volume stands for a relative directory that the stack's file bind-mounts. */
-export const isDirectoryVolume = (stack: string, name: string): boolean =>
-  name.startsWith(`${stack}_dir-`);
+/**
+ * Whether the stack, or else any stack, may send files to a volume of this name. A user's volume can have
+ * such a name too, so this does not recognize a sent directory: `isSentDirectory` does.
+ */
+export const mayReceiveFiles = (name: string, stack?: string): boolean =>
+  stack === undefined ? name.includes('_dir-') : name.startsWith(`${stack}_dir-`);
+
+/** Whether the mount's volume stands for a relative directory that the stack's file bind-mounts. */
+export const isSentDirectory = (mount: Mount): boolean => originOf(mount) !== undefined;
 
 export type Owner = { readonly uid: number; readonly gid: number };
 

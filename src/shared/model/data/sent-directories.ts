@@ -2,7 +2,7 @@
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
 import type { SecretReference } from '../../wire/gen/types.ts';
 import { cleanPath, mountsOf } from '../tasks/docker-socket.ts';
-import { archivesOf, originOf } from './sent-archives.ts';
+import { archivesOf, isSentDirectory } from './sent-archives.ts';
 
 /** `files` is the same for the same archive. */
 type SentDirectory = {
@@ -15,7 +15,7 @@ type SentDirectory = {
 export function sentDirectoriesOf({ task }: Pick<ServiceSpec, 'task'>): readonly SentDirectory[] {
   const archives = task.runtime?.case === 'container' ? archivesOf(task.runtime.value) : undefined;
   return mountsOf(task)
-    .filter((mount) => originOf(mount) !== undefined)
+    .filter(isSentDirectory)
     .map(({ source, target }) => {
       const parts = archives?.get(cleanPath(target)) ?? [];
       return { source, target, parts, files: parts.map(({ secretName }) => secretName).join() };

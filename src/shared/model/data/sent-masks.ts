@@ -3,7 +3,7 @@ import type { ServiceSpec, TaskSpec } from '../../wire/gen/specs.ts';
 import { isWithin } from './data.ts';
 import { cleanPath } from '../tasks/docker-socket.ts';
 import { anonymousTargetsOf } from './node-data.ts';
-import { archivesOf, originOf } from './sent-archives.ts';
+import { archivesOf, isSentDirectory } from './sent-archives.ts';
 import { hasComposeDefaults } from '../compose-defaults.ts';
 
 /** A path such as `/src/uploads` may hold real data, so only what tools can generate again counts. */
@@ -31,9 +31,7 @@ export function followsImage(
   if (hasComposeDefaults(annotations)) return true;
   const sent = [
     ...archivesOf(runtime.value).keys(),
-    ...runtime.value.mounts
-      .filter((mount) => originOf(mount))
-      .map((mount) => cleanPath(mount.target)),
+    ...runtime.value.mounts.filter(isSentDirectory).map((mount) => cleanPath(mount.target)),
   ];
   return sent.some((path) => isWithin(target, path));
 }

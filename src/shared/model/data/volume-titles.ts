@@ -1,6 +1,7 @@
 /** An anonymous volume has a random name, so people see its service and path instead (ANON17). */
-import type { AnonymousMount } from '../../wire/gen/volume_records.ts';
+import type { AnonymousMount, SetAsideData, VolumeRecord } from '../../wire/gen/volume_records.ts';
 import type { NamedVolume } from '../../wire/gen/volumes.ts';
+import { directoryVolumeName } from './volumes.ts';
 
 /** Such as `shop_cache:/data`, or `shop_cache.2:/data` for a second replica. Any other volume keeps its name. */
 export function titleAmong(name: string, mounts: readonly AnonymousMount[] = []): string {
@@ -30,3 +31,15 @@ export const withAllTitles = (text: string, volumes: readonly NamedVolume[]): st
   text.replaceAll(/"[^"\n]*"|\bskein .*|(?<=^|\s)[\da-f]{64}(?!\.?[\w@-])/g, (match) =>
     titleAmong(match, mountsInUse(volumes)),
   );
+
+/** The standby copies and set-aside data that are deleted with a volume. */
+export function keptDataTitles({ name, standbys, setAside }: VolumeRecord): readonly string[] {
+  const title = (kind: string, { place, directory }: Pick<SetAsideData, 'place' | 'directory'>) =>
+    `${kind} ${directoryVolumeName(name, directory)} on node ${place?.hostname ?? ''}`;
+  return [
+    ...standbys
+      .filter(({ directory }) => directory !== '')
+      .map((copy) => title('standby copy', copy)),
+    ...setAside.map((data) => title('set-aside data', data)),
+  ];
+}

@@ -51,6 +51,10 @@ export const isEngineNode = ({ description }: Pick<Node, 'description'>): boolea
   description?.engine !== undefined &&
   description.engine.plugins.every(({ type }) => type !== RUNTIME_PLUGIN);
 
+/** Whether the node reports its volumes to each leader, as a Skein worker with the Docker executor does. */
+export const reportsVolumes = ({ description }: Pick<Node, 'description'>): boolean =>
+  hasPlugin(description?.engine?.plugins, { type: RUNTIME_PLUGIN, name: 'docker' });
+
 /** The address of a node that is a stock Docker Engine, once it has told it; Skein's own are none. */
 export function engineAddress(node: Described): string | undefined {
   const plugins = node.description?.engine?.plugins ?? [];

@@ -4226,6 +4226,17 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['round', 'round', 5, 'uint32', 'optional'],
     ['stack', 'stack', 30, 'string', 'optional'],
   ],
+  'skein.v1.VolumeDeclaration': [
+    ['name', 'name', 1, 'string', 'optional'],
+    ['stack', 'stack', 2, 'string', 'optional'],
+    ['is_external', 'isExternal', 3, 'bool', 'optional'],
+    ['is_sent_directory', 'isSentDirectory', 4, 'bool', 'optional'],
+  ],
+  'skein.v1.RemovedVolumeData': [
+    ['name', 'name', 1, 'string', 'optional'],
+    ['node_id', 'nodeId', 2, 'string', 'optional'],
+    ['record_id', 'recordId', 3, 'string', 'optional'],
+  ],
   'skein.v1.VolumePlace': [
     ['node_id', 'nodeId', 1, 'string', 'optional'],
     ['hostname', 'hostname', 2, 'string', 'optional'],
@@ -4419,6 +4430,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['anonymous_mounts', 'anonymousMounts', 2, 'skein.v1.AnonymousMount', 'repeated'],
     ['notes', 'notes', 3, 'string', 'repeated'],
     ['left', 'left', 4, 'string', 'repeated'],
+    ['also_deleted', 'alsoDeleted', 5, 'string', 'repeated'],
   ],
   'skein.v1.SetVolumeSettingsRequest': [
     ['name', 'name', 1, 'string', 'optional'],

@@ -2876,6 +2876,137 @@ export const VolumeDiscard: Codec<VolumeDiscard> = {
   },
 };
 
+export type VolumeDeclaration = {
+  readonly name: string;
+  readonly stack: string;
+  readonly isExternal: boolean;
+  readonly isSentDirectory: boolean;
+};
+
+const KNOWN_VolumeDeclaration: ReadonlySet<number> = new Set([1, 2, 3, 4]);
+export const VolumeDeclaration: Codec<VolumeDeclaration> = {
+  name: 'skein.v1.VolumeDeclaration',
+  create(init: Init<VolumeDeclaration> = {}): VolumeDeclaration {
+    return {
+      name: init.name ?? '',
+      stack: init.stack ?? '',
+      isExternal: init.isExternal ?? false,
+      isSentDirectory: init.isSentDirectory ?? false,
+    };
+  },
+  encode: (message) => encodeWith(VolumeDeclaration.write, message),
+  decode: (bytes) => decodeWith('skein.v1.VolumeDeclaration', VolumeDeclaration.read, bytes),
+  write(w: Writer, m: VolumeDeclaration): void {
+    if (m.isSentDirectory !== false) {
+      w.bool(m.isSentDirectory);
+      w.varint(32);
+    }
+    if (m.isExternal !== false) {
+      w.bool(m.isExternal);
+      w.varint(24);
+    }
+    if (m.stack !== '') {
+      w.string(m.stack);
+      w.varint(18);
+    }
+    if (m.name !== '') {
+      w.string(m.name);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): VolumeDeclaration {
+    let _name: string = '';
+    let _stack: string = '';
+    let _isExternal: boolean = false;
+    let _isSentDirectory: boolean = false;
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _name = r.string();
+          break;
+        case 18:
+          _stack = r.string();
+          break;
+        case 24:
+          _isExternal = r.bool();
+          break;
+        case 32:
+          _isSentDirectory = r.bool();
+          break;
+        default:
+          r.skip(tag, KNOWN_VolumeDeclaration);
+      }
+    }
+    return {
+      name: _name,
+      stack: _stack,
+      isExternal: _isExternal,
+      isSentDirectory: _isSentDirectory,
+    };
+  },
+};
+
+export type RemovedVolumeData = {
+  readonly name: string;
+  readonly nodeId: string;
+  readonly recordId: string;
+};
+
+const KNOWN_RemovedVolumeData: ReadonlySet<number> = new Set([1, 2, 3]);
+export const RemovedVolumeData: Codec<RemovedVolumeData> = {
+  name: 'skein.v1.RemovedVolumeData',
+  create(init: Init<RemovedVolumeData> = {}): RemovedVolumeData {
+    return {
+      name: init.name ?? '',
+      nodeId: init.nodeId ?? '',
+      recordId: init.recordId ?? '',
+    };
+  },
+  encode: (message) => encodeWith(RemovedVolumeData.write, message),
+  decode: (bytes) => decodeWith('skein.v1.RemovedVolumeData', RemovedVolumeData.read, bytes),
+  write(w: Writer, m: RemovedVolumeData): void {
+    if (m.recordId !== '') {
+      w.string(m.recordId);
+      w.varint(26);
+    }
+    if (m.nodeId !== '') {
+      w.string(m.nodeId);
+      w.varint(18);
+    }
+    if (m.name !== '') {
+      w.string(m.name);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): RemovedVolumeData {
+    let _name: string = '';
+    let _nodeId: string = '';
+    let _recordId: string = '';
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _name = r.string();
+          break;
+        case 18:
+          _nodeId = r.string();
+          break;
+        case 26:
+          _recordId = r.string();
+          break;
+        default:
+          r.skip(tag, KNOWN_RemovedVolumeData);
+      }
+    }
+    return {
+      name: _name,
+      nodeId: _nodeId,
+      recordId: _recordId,
+    };
+  },
+};
+
 export type VolumePlace = {
   readonly nodeId: string;
   readonly hostname: string;

@@ -1601,9 +1601,10 @@ export type RemoveStackDataResponse = {
   readonly anonymousMounts: readonly AnonymousMount[];
   readonly notes: readonly string[];
   readonly left: readonly string[];
+  readonly alsoDeleted: readonly string[];
 };
 
-const KNOWN_RemoveStackDataResponse: ReadonlySet<number> = new Set([1, 2, 3, 4]);
+const KNOWN_RemoveStackDataResponse: ReadonlySet<number> = new Set([1, 2, 3, 4, 5]);
 export const RemoveStackDataResponse: Codec<RemoveStackDataResponse> = {
   name: 'skein.v1.RemoveStackDataResponse',
   create(init: Init<RemoveStackDataResponse> = {}): RemoveStackDataResponse {
@@ -1612,6 +1613,7 @@ export const RemoveStackDataResponse: Codec<RemoveStackDataResponse> = {
       anonymousMounts: (init.anonymousMounts ?? []).map((v) => AnonymousMount.create(v)),
       notes: [...(init.notes ?? [])],
       left: [...(init.left ?? [])],
+      alsoDeleted: [...(init.alsoDeleted ?? [])],
     };
   },
   encode: (message) => encodeWith(RemoveStackDataResponse.write, message),
@@ -1619,6 +1621,10 @@ export const RemoveStackDataResponse: Codec<RemoveStackDataResponse> = {
     decodeWith('skein.v1.RemoveStackDataResponse', RemoveStackDataResponse.read, bytes),
   write(w: Writer, m: RemoveStackDataResponse): void {
     let mark = 0;
+    for (let i = m.alsoDeleted.length - 1; i >= 0; i -= 1) {
+      w.string(m.alsoDeleted[i]!);
+      w.varint(42);
+    }
     for (let i = m.left.length - 1; i >= 0; i -= 1) {
       w.string(m.left[i]!);
       w.varint(34);
@@ -1644,6 +1650,7 @@ export const RemoveStackDataResponse: Codec<RemoveStackDataResponse> = {
     const _anonymousMounts: AnonymousMount[] = [];
     const _notes: string[] = [];
     const _left: string[] = [];
+    const _alsoDeleted: string[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -1660,6 +1667,9 @@ export const RemoveStackDataResponse: Codec<RemoveStackDataResponse> = {
         case 34:
           _left.push(r.string());
           break;
+        case 42:
+          _alsoDeleted.push(r.string());
+          break;
         default:
           r.skip(tag, KNOWN_RemoveStackDataResponse);
       }
@@ -1669,6 +1679,7 @@ export const RemoveStackDataResponse: Codec<RemoveStackDataResponse> = {
       anonymousMounts: _anonymousMounts,
       notes: _notes,
       left: _left,
+      alsoDeleted: _alsoDeleted,
     };
   },
 };

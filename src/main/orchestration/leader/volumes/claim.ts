@@ -25,6 +25,7 @@ import {
 } from '../../../workloads/volumes/bindings.ts';
 import type { VolumeInventory } from '../../../workloads/volumes/inventory.ts';
 import { isSameMachine } from '../../../workloads/volumes/machines.ts';
+import { hasRemovedData } from '../../../workloads/volumes/removed-data.ts';
 import { placeOf, updatePolicy, volumeRecords } from '../../../workloads/volumes/stored.ts';
 import { newestFirst } from '../services/core/tasks.ts';
 import { hasStarted } from './evidence.ts';
@@ -173,5 +174,5 @@ function lastNodeOf(view: View, row: TaskRow, name: string): Node | undefined {
   const last = newestFirst(view.tasks.bySlot(row.serviceId, row.slot)).find(
     (other) => hasStarted(other) && writtenNamesOf(view, other).includes(name),
   );
-  return last && view.nodes.get(last.nodeId);
+  return last && !hasRemovedData(view, last.nodeId, name) ? view.nodes.get(last.nodeId) : undefined;
 }

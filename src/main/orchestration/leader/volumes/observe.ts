@@ -19,6 +19,7 @@ import {
 } from '../../../workloads/volumes/bindings.ts';
 import { isSameMachine } from '../../../workloads/volumes/machines.ts';
 import { placedTasks } from '../../../workloads/volumes/mounts.ts';
+import { hasRemovedData } from '../../../workloads/volumes/removed-data.ts';
 import { placeOf, rehomed } from '../../../workloads/volumes/stored.ts';
 import { hasEnded, isWanted, lastReportMs, newestFirst } from '../services/core/tasks.ts';
 import { inUseOn, newRecord, withUser } from './claim.ts';
@@ -80,6 +81,7 @@ export function enlist(view: View, service: Service): Edit | undefined {
 function adopt(view: View, { row, node, binding, nowMs }: Observed): Edit | undefined {
   const { record, mount } = binding;
   if (mount.readonly || row.desiredState === TaskState.REMOVE) return undefined;
+  if (hasRemovedData(view, node.id, binding.name)) return undefined;
   if (record !== undefined && isSameMachine(view, record.value.home?.nodeId ?? '', node.id)) {
     return { id: record.id, record: withUser(record.value, claimantOf(row), binding) };
   }

@@ -10,6 +10,7 @@ import { hostPinOf, joinPinOf } from './host-pin.ts';
 import { narrow, NO_PIN, type Pin } from './pin.ts';
 import { mayRun } from './stopping-writers.ts';
 import { withComposeData } from './compose-pin.ts';
+import { withoutRemovedData } from './removed-pin.ts';
 import { withGroupRoom } from './room-pin.ts';
 import { withSources } from './source-pin.ts';
 import { type CanTake, withStackVolumes } from './stack-pin.ts';
@@ -52,6 +53,7 @@ const RULES: readonly Rule[] = [
   ({ view, row, inventory }, pin) => inventory && withKeptFiles(view, row, pin),
   ({ view, row, canTake }, pin) => canTake && withStackVolumes(view, row, pin, canTake),
   ({ view, row, canTake }, pin) => canTake && withGroupRoom(view, row, pin, canTake),
+  ({ view, row }, pin) => withoutRemovedData(view, row, pin),
 ];
 
 /**

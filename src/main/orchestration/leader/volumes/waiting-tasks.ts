@@ -19,6 +19,7 @@ import {
   serviceMountsRecords,
   mountsRecordOf,
 } from '../../../workloads/volumes/node-data/stored.ts';
+import { removedData } from '../../../workloads/volumes/removed-data.ts';
 import { volumePolicies, volumeRecords } from '../../../workloads/volumes/stored.ts';
 import { hasAnonymousVolumes } from './anonymous.ts';
 import { type CanTake, copiedVolumeOf } from './stack-pin.ts';
@@ -145,7 +146,8 @@ export class WaitingTasks {
         hasBindRecords = true;
       const kept = anonymousRecords.of(change);
       if (kept !== undefined) services.add(kept.value.serviceId);
-      const stored = volumeRecords.of(change) ?? volumePolicies.of(change);
+      const stored =
+        volumeRecords.of(change) ?? volumePolicies.of(change) ?? removedData.of(change);
       if (stored !== undefined) names.add(stored.value.name);
     }
     const isOfTasks = !hasNodes && !hasBindRecords && names.size + services.size === 0;

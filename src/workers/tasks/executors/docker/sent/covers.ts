@@ -11,7 +11,10 @@ import { ifExists } from '../../../../../shared/host/files.ts';
 import type { Cancellation } from '../../../../../shared/host/tasks/cancellation.ts';
 import { isVolume } from '../../../../../shared/model/data/data.ts';
 import { localDataOf } from '../../../../../shared/model/data/pool.ts';
-import { STATE_DIRECTORY } from '../../../../../shared/model/data/sent-archives.ts';
+import {
+  mayReceiveFiles,
+  STATE_DIRECTORY,
+} from '../../../../../shared/model/data/sent-archives.ts';
 import { cleanPath } from '../../../../../shared/model/tasks/docker-socket.ts';
 import type { ContainerSpec } from '../../../../../shared/wire/gen/specs.ts';
 import type { Mount } from '../../../../../shared/wire/gen/types.ts';
@@ -25,7 +28,7 @@ export const coverableMounts = ({ mounts }: ContainerSpec): readonly Mount[] =>
   mounts.filter(
     (mount) =>
       isVolume(mount) &&
-      mount.source.includes('_dir-') &&
+      mayReceiveFiles(mount.source) &&
       posix.resolve('/', mount.volumeOptions?.subpath ?? '') === '/',
   );
 

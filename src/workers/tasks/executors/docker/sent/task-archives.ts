@@ -28,6 +28,8 @@ import {
   DEFAULT_ORIGIN,
   isPart,
   type Origin,
+  isSentDirectory,
+  mayReceiveFiles,
   originOf,
   type Owner,
   UNPACKED_VOLUME_PREFIX,
@@ -108,7 +110,7 @@ export class TaskArchives {
   }
 
   #isDirectory(mount: Mount): boolean {
-    return originOf(mount) !== undefined || this.#archives.has(cleanPath(mount.target));
+    return isSentDirectory(mount) || this.#archives.has(cleanPath(mount.target));
   }
 
   /** As with a bind mount, the image's files at the target stay hidden. */
@@ -239,7 +241,7 @@ export class TaskArchives {
     if (source.startsWith(UNPACKED_VOLUME_PREFIX))
       return mountsOf(this.#task.spec).every((each) => each.source !== source);
     // A restore drill has anonymous volumes in the place of those without a backup.
-    return source === '' || source.startsWith(`${stack}_dir-`);
+    return source === '' || (stack !== undefined && mayReceiveFiles(source, stack));
   }
 }
 
