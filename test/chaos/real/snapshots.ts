@@ -218,12 +218,15 @@ async function assertNoSilentRestore(rewound: Rewound): Promise<void> {
 
 const takes = (command: string): boolean => /^skein \w+ (revert|restore) /.test(command);
 
-/** The first command of each kind that the problem prints. */
+/** The first command that takes the problem's own kind of data, and the first that takes none. */
 function commandsOf(problem: Problem): { take: string; carryOn: string } {
   const text = textOf(problem);
   const commands = Array.from(text.matchAll(/"(skein [^"]+)"/g), ([, command = '']) => command);
+  const own = problem.code === 'unknown-copy' ? 'skein volume revert ' : 'skein backup restore ';
   return {
-    take: commands.find(takes) ?? assert.fail(`no command takes the data: ${text}`),
+    take:
+      commands.find((each) => each.startsWith(own)) ??
+      assert.fail(`no command takes the data: ${text}`),
     carryOn: commands.find((each) => !takes(each)) ?? assert.fail(`no command carries on: ${text}`),
   };
 }

@@ -2,6 +2,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { VolumeProblems } from '../../../src/main/status/problems/data/volumes.ts';
+import { putTarget } from '../../../src/main/workloads/volumes/backups/stored.ts';
+import {
+  undecidedBackups,
+  unknownBackups,
+} from '../../../src/main/workloads/volumes/backups/unknown.ts';
 import { planFailover } from '../../../src/main/workloads/volumes/moves/failover.ts';
 import { revert } from '../../../src/main/workloads/volumes/moves/revert.ts';
 import { removeSetAside } from '../../../src/main/workloads/volumes/operations.ts';
@@ -9,6 +14,7 @@ import { copyHistories, volumeRecords } from '../../../src/main/workloads/volume
 import { confirmPlace, markUnconfirmed } from '../../../src/main/workloads/volumes/unconfirmed.ts';
 import { unknownCopiesOf } from '../../../src/shared/model/data/unknown-copies.ts';
 import { newestCopyOf } from '../../../src/shared/model/data/volume-moves.ts';
+import { StoredBackupTarget, UnknownBackups } from '../../../src/shared/wire/gen/backups.ts';
 import { FailOverVolumeRequest } from '../../../src/shared/wire/gen/volumes.ts';
 import { longTest } from '../../support/long.ts';
 import { TEST_SEED } from '../../support/seed.ts';
@@ -154,19 +160,29 @@ test('[VMOV55] [VMOV56] no fault makes a copy unknown, and a store that goes bac
 
 longTest('[VMOV55] [VMOV56] the same with many seeds', () => playSeeds(60n));
 
-test('[VMOV57] the command of the problem takes the copies of all volumes, and ends the problem', async () => {
+test('[VMOV57] [BAK86] the command of the problem takes the copies of all volumes, and ends both problems', async () => {
   const cluster = await withCopies();
   const lost = await goBack(cluster);
   cluster.home().revive();
   await cluster.pass(60);
   const [, name, directory = ''] =
     /"skein volume revert (\w+)\.skein-(\w+)"/.exec(problemsOf(cluster).join()) ?? [];
+  await cluster.write((tx) => {
+    const target = { name: 'vault', location: '/vault', id: 't' };
+    putTarget(tx, { ...StoredBackupTarget.create({ target, passphrase: 'p' }), secretId: 's' });
+    for (const each of NAMES) {
+      const found = { targetId: 't', name: each, backups: [{ id: each, pointId: 'p' }] };
+      unknownBackups.create(tx, `unknown-${each}`, UnknownBackups.create(found));
+    }
+  });
+  assert.equal(cluster.stage.store.view(undecidedBackups).length, 2);
   const taken = new Set<string>();
   for (const each of NAMES) cluster.accept(each, (data) => data === lost && !!taken.add(each));
   const request = { id: cluster.record(name).id, directory, nodeId: '', dryRun: false };
   await cluster.write((tx) => void revert(tx, cluster.env, request));
   await cluster.settle();
   assert.deepEqual([taken.size, problemsOf(cluster)], [2, []]);
+  assert.deepEqual(cluster.stage.store.view(undecidedBackups), []);
 });
 
 test('[VMOV57] after a cluster restore, a confirmation ends the problem and keeps the copies until they are removed', async () => {
@@ -219,10 +235,7 @@ test('[VMOV57] the copies of a volume without a record are listed, and set aside
   cluster.latest.clear();
   await cluster.deploy('db', { also: 'logs' });
   await cluster.pass(30);
-  assert.match(
-    problemsOf(cluster).join('\n'),
-    /^.* a copy of data, logs .* "skein volume revert .*$/,
-  );
+  assert.match(problemsOf(cluster).join('\n'), /^.* "skein volume revert .* confirm data logs"$/);
 });
 
 for (const isReported of [true, false]) {

@@ -29,7 +29,7 @@ export class VolumeConfirmCommand extends ClientCommand {
   static override description =
     'After "skein cluster restore", tasks wait until every node that could have newer data has reported. This ' +
     'command ends that wait. It also accepts a volume whose task has started without its data, or whose newer ' +
-    'data was found on another node, and closes the problems that report an automatic failover or an unknown standby copy. No data is changed, and no task is stopped.';
+    'data was found on another node, and closes the problems that report an automatic failover or an unknown standby copy or backup. No data is changed, and no task is stopped.';
 
   static override examples = [
     '<%= config.bin %> <%= command.id %> shop_data',
@@ -58,8 +58,8 @@ export class VolumeConfirmCommand extends ClientCommand {
       await eachReference('volume', references, async (reference) => {
         const volume = await findTrackedVolume(cluster, reference, 'confirm');
         if (isInDoubt(volume)) await confirm(flags, consequenceOf(volume));
-        if (isInDoubt(volume) || volume.record?.failedOver)
-          await cluster.volumes.Confirm({ id: volume.id });
+        // Only the leader knows whether the volume has unknown backups.
+        await cluster.volumes.Confirm({ id: volume.id });
         this.print(reference);
       });
     });

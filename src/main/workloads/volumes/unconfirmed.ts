@@ -20,6 +20,7 @@ import {
 import type { ReportedVolume } from '../../../shared/wire/gen/volumes.ts';
 import type { Transaction } from '../../cluster/store/transaction.ts';
 import type { View } from '../../cluster/store/view.ts';
+import { declineBackups } from './backups/unknown.ts';
 import { isSameMachine } from './machines.ts';
 import { isGone } from './markers.ts';
 import { placedTasks } from './mounts.ts';
@@ -153,5 +154,6 @@ export function confirmPlace(tx: Transaction, id: string): void {
     failedOver: undefined,
     setAside: decided(record.setAside),
   };
+  declineBackups(tx, name);
   if (!deepEqual(next, record)) volumeRecords.update(tx, id, next);
 }

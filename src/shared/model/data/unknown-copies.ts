@@ -32,6 +32,9 @@ export const unknownCopiesOf = ({
     .filter(({ reason }) => reason === UNKNOWN_COPY)
     .toSorted((a, b) => newestFirst(datedSetAside(a), datedSetAside(b)));
 
+export const takesUnknownCopy = (record: VolumeRecord): boolean =>
+  unknownCopiesOf(record).some(({ directory }) => directory === record.operation?.sourceDirectory);
+
 /** Once a user has decided, unknown copies stay set aside like other displaced data. */
 export const decided = (setAside: readonly SetAsideData[]): readonly SetAsideData[] =>
   setAside.map((data) => (data.reason === UNKNOWN_COPY ? { ...data, reason: LAST_COPY } : data));

@@ -12,6 +12,7 @@ import {
 import { Duration, Timestamp } from './well-known.ts';
 import {
   AnonymousMount,
+  DataPosition,
   PointSummary,
   RestoreProof,
   VolumeFailure,
@@ -507,9 +508,10 @@ export type UnknownBackup = {
   readonly stack: string;
   readonly dataAt: Timestamp | undefined;
   readonly isDecided: boolean;
+  readonly position: DataPosition | undefined;
 };
 
-const KNOWN_UnknownBackup: ReadonlySet<number> = new Set([1, 2, 3, 4, 5]);
+const KNOWN_UnknownBackup: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6]);
 export const UnknownBackup: Codec<UnknownBackup> = {
   name: 'skein.v1.UnknownBackup',
   create(init: Init<UnknownBackup> = {}): UnknownBackup {
@@ -519,12 +521,19 @@ export const UnknownBackup: Codec<UnknownBackup> = {
       stack: init.stack ?? '',
       dataAt: init.dataAt === undefined ? undefined : Timestamp.create(init.dataAt),
       isDecided: init.isDecided ?? false,
+      position: init.position === undefined ? undefined : DataPosition.create(init.position),
     };
   },
   encode: (message) => encodeWith(UnknownBackup.write, message),
   decode: (bytes) => decodeWith('skein.v1.UnknownBackup', UnknownBackup.read, bytes),
   write(w: Writer, m: UnknownBackup): void {
     let mark = 0;
+    if (m.position !== undefined) {
+      mark = w.length;
+      DataPosition.write(w, m.position);
+      w.close(mark);
+      w.varint(50);
+    }
     if (m.isDecided !== false) {
       w.bool(m.isDecided);
       w.varint(40);
@@ -555,6 +564,7 @@ export const UnknownBackup: Codec<UnknownBackup> = {
     let _stack: string = '';
     let _dataAt: Timestamp | undefined;
     let _isDecided: boolean = false;
+    let _position: DataPosition | undefined;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -574,6 +584,10 @@ export const UnknownBackup: Codec<UnknownBackup> = {
         case 40:
           _isDecided = r.bool();
           break;
+        case 50:
+          _position = DataPosition.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
         default:
           r.skip(tag, KNOWN_UnknownBackup);
       }
@@ -584,6 +598,7 @@ export const UnknownBackup: Codec<UnknownBackup> = {
       stack: _stack,
       dataAt: _dataAt,
       isDecided: _isDecided,
+      position: _position,
     };
   },
 };

@@ -1610,6 +1610,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['stack', 'stack', 3, 'string', 'optional'],
     ['data_at', 'dataAt', 4, 'google.protobuf.Timestamp', 'optional'],
     ['is_decided', 'isDecided', 5, 'bool', 'optional'],
+    ['position', 'position', 6, 'skein.v1.DataPosition', 'optional'],
   ],
   'skein.v1.UnknownBackups': [
     ['target_id', 'targetId', 1, 'string', 'optional'],

@@ -2,6 +2,7 @@
 import { timestampOf } from '../../../../shared/model/time.ts';
 import { isWithinNode, operationVerb } from '../../../../shared/model/data/volume-moves.ts';
 import { positionOfSource } from '../../../../shared/model/data/data-order.ts';
+import { takesUnknownCopy } from '../../../../shared/model/data/unknown-copies.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
 import { VolumeJobStatusState } from '../../../../shared/wire/gen/volume_jobs.ts';
 import {
@@ -15,6 +16,7 @@ import {
 import type { Stored } from '../../../cluster/store/record-kind.ts';
 import type { TaskRow, View } from '../../../cluster/store/view.ts';
 import { backedUpAt } from '../../../workloads/volumes/backup-state.ts';
+import { afterTakingCopy } from '../../../workloads/volumes/backups/unknown.ts';
 import { isSameMachine } from '../../../workloads/volumes/machines.ts';
 import { allowsMove } from '../../../workloads/volumes/moves/begin.ts';
 import {
@@ -231,7 +233,9 @@ function carryOut(context: Context, members: Members, decision: Change): Action 
     write: (tx) => {
       for (const [id, transition] of transitions)
         writeTransition(tx, id, transition, context.env.newId);
-      for (const { value } of members) {
+      for (const { id, value } of members) {
+        if (decision.do === 'commit' && takesUnknownCopy(value))
+          afterTakingCopy(tx, id, context.env.nowMs());
         if (decision.do === 'commit' && value.operation.kind === RESTORE)
           attachRestored(tx, value, context.env);
         logEnd(context, value, decision);

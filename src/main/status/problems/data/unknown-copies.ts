@@ -3,27 +3,18 @@ import { skeinCommand } from '../../../../shared/client/diagnosis/diagnosis.ts';
 import { unknownCopiesOf } from '../../../../shared/model/data/unknown-copies.ts';
 import { directoryVolumeName } from '../../../../shared/model/data/volumes.ts';
 import { byCaptureTime, datedSetAside } from '../../../../shared/model/data/data-order.ts';
-import type { SetAsideData, VolumeRecord } from '../../../../shared/wire/gen/volume_records.ts';
+import type { SetAsideData } from '../../../../shared/wire/gen/volume_records.ts';
 import type { View } from '../../../cluster/store/view.ts';
 import { byId } from '../../../workloads/volumes/moves/groups.ts';
 import { copyHistories, volumeRecords } from '../../../workloads/volumes/stored.ts';
 import type { Found } from '../source.ts';
 import { stackOfServices } from './protections.ts';
 import { hostDate, hostTimeText } from '../../../../shared/model/host-time.ts';
+import { decisionSentences, unknownDecisions } from './unknown-decisions.ts';
 
 const foundText = (names: readonly string[], { place, at }: SetAsideData): string =>
   `node ${place?.hostname ?? ''} has a copy of ${names.join(', ')} from ${hostTimeText(at)} that the cluster has no record of, ` +
   'as after a return to a snapshot or a cluster backup';
-
-/** After a second return to a snapshot, the newest copy lacks what was written after the first. */
-function othersText(record: VolumeRecord): string {
-  const times = unknownCopiesOf(record)
-    .slice(1)
-    .map(({ at }) => hostTimeText(at));
-  return times.length === 0
-    ? ''
-    : ` So are earlier ones from ${times.join(', ')}; if the cluster went back more than once, they have other writes.`;
-}
 
 /** The volumes that were copied together have one problem. */
 function ofVolumes(view: View): readonly Found[] {
@@ -39,16 +30,14 @@ function ofVolumes(view: View): readonly Found[] {
     newest,
     ({ data }) => `${data.place?.nodeId} ${hostDate(data.at).getTime()}`,
   );
+  const decisions = newest.length === 0 ? [] : unknownDecisions(view);
   return [...groups.values()].flatMap((members): Found[] => {
     const [first] = members;
-    if (first === undefined) return [];
-    const { id: objectId, record, data } = first;
-    const names = members.map((each) => each.record.name).toSorted();
+    const decision = decisions.find(({ names }) => names.includes(first?.record.name ?? ''));
+    if (first === undefined || decision === undefined) return [];
+    const { id: objectId, record } = first;
     const users = members.flatMap((each) => each.record.users.map(({ service }) => service));
-    const take = skeinCommand('volume', 'revert', directoryVolumeName(record.name, data.directory));
-    const reason =
-      `${foundText(names, data)}. It is set aside.${othersText(record)} If the data on node ${record.home?.hostname ?? ''} went back too, take the copy with "${take}". ` +
-      `To carry on without it, run "${skeinCommand('volume', 'confirm', ...names)}"`;
+    const reason = decisionSentences(view, decision).join('. ');
     const command = skeinCommand('volume', 'ls', '--all');
     return [
       {
@@ -78,7 +67,7 @@ function ofNodes(view: View): readonly Found[] {
     const directories = members.map((each) => directoryVolumeName(each.name, each.data.directory));
     const reason =
       `${foundText(names, data)}. The cluster has no such volume. To take the copy, deploy its services again; this problem then names the command. ` +
-      `To delete it, run "docker volume rm ${directories.join(' ')}" on that node`;
+      `It may be the only copy of that data. To delete it, run "docker volume rm ${directories.join(' ')}" on that node`;
     const name = data.place?.hostname ?? '';
     return [
       {

@@ -350,16 +350,21 @@ test('[BAK79] [BAK80] the problem has both commands, also for a stack that is ne
   await world.backUp('blog_db');
   world.boot(image);
   await surveyTargets(world.term, world.signal);
-  const [db, files, , blog] = await world.list();
-  assert(db && files && blog);
-  const commands = () => world.problems.map(({ command }) => command);
-  assert.deepEqual(commands(), [`${takeCommand('blog', blog)} && ${takeCommand('shop', db)}`]);
-  assert.match(world.problems[0]?.reason ?? '', /restore shop --id .*"skein backup resume"$/);
+  const [db, files, later, blog] = await world.list();
+  assert(db && files && later && blog);
+  const commands = () =>
+    world.problems.flatMap(({ reason }) => reason.match(/skein backup restore [^"]+/g) ?? []);
+  assert.deepEqual(commands(), [takeCommand('blog', blog)]);
+  assert.match(world.problems[0]?.reason ?? '', /Next to decide: shop.*"skein backup resume"$/);
 
   await world.addVolume('blog_db', 'blog');
   await world.restore(blog);
   await world.restore(db, 'copy');
-  assert.deepEqual(commands(), [takeCommand('shop', db)]);
+  assert.deepEqual(commands(), [
+    takeCommand('shop', db),
+    takeCommand('shop_db --separately', later),
+  ]);
+  assert.match(world.problems[0]?.reason ?? '', /\(only shop_db\), the newest of these/);
   const tomorrowMs = world.nowMs + 24 * HOUR_MS;
   await world.term.store.update((tx) => {
     const settings = VolumeSettings.create({ backup: { to: 'vault', schedule: '@daily' } });

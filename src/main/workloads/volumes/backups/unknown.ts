@@ -1,7 +1,9 @@
 /** The backups in a target that have this cluster's name, but that it has no record of starting (BAK78 to BAK80). */
 import { deepEqual } from '../../../../shared/kit/deep-equal.ts';
 import { dataTimeOf, pointIdOf } from '../../../../shared/model/backups/restore-points.ts';
+import { positionOfBackup } from '../../../../shared/model/data/data-order.ts';
 import { ANONYMOUS } from '../../../../shared/model/data/node-data.ts';
+import { decided } from '../../../../shared/model/data/unknown-copies.ts';
 import { millisOf, timestampOf } from '../../../../shared/model/time.ts';
 import type { Snapshot } from '../../../../shared/restic/repository.ts';
 import {
@@ -9,11 +11,12 @@ import {
   UnknownBackups,
   type VolumeBackup,
 } from '../../../../shared/wire/gen/backups.ts';
+import type { VolumeRecord } from '../../../../shared/wire/gen/volume_records.ts';
 import type { Write } from '../../../cluster/store/controller.ts';
 import { RecordKind, type Stored } from '../../../cluster/store/record-kind.ts';
 import type { Store, Transaction } from '../../../cluster/store/transaction.ts';
 import type { View } from '../../../cluster/store/view.ts';
-import { changeBackupState } from '../backup-state.ts';
+import { backupStateOf, changeBackupState } from '../backup-state.ts';
 import { volumeRecords } from '../stored.ts';
 import { isReadOnly, writerTags } from './hold.ts';
 import { lacksStart } from './starts.ts';
@@ -58,7 +61,9 @@ export async function compareWithStarts(
         return found.get(id) ?? [];
       const backup = backupOf(snapshot, { ...place, isIncomplete });
       const point = { pointId: pointIdOf(backup), stack: backup.point?.stack ?? '' };
-      return found.get(id) ?? { id, ...point, dataAt: dataTimeOf(backup), isDecided: false };
+      const position = positionOfBackup({ ...backup, isUnknown: true });
+      const isDecided = found.get(id)?.isDecided ?? false;
+      return { id, ...point, dataAt: dataTimeOf(backup), position, isDecided };
     });
   };
   if (store.view((view) => deepEqual(find(view), [...unknownIn(view, place).values()]))) return;
@@ -98,7 +103,39 @@ export function decide(tx: Transaction, records = reportedRecords(tx)): void {
   }
 }
 
-/** Decides on a volume's unknown backups once the restore of one has committed, which adds a rewind with that backup's time. */
+function decideOnVolume(tx: Transaction, records: Stored<UnknownBackups>[]): void {
+  if (records.length === 0) return;
+  decide(tx, records);
+  // A running cluster cannot take a saved state, so that alone is no reason to ask again.
+  const rest = openRecords(tx);
+  if (rest.every(({ value }) => value.name === '')) decide(tx, rest);
+}
+
+/** A user has chosen other data for the volume than its unknown backups. */
+export function declineBackups(tx: Transaction, name: string): void {
+  decideOnVolume(
+    tx,
+    reportedRecords(tx).filter(({ value }) => value.name === name),
+  );
+}
+
+/** Until the next backup, a restore would choose one of the data that was just replaced. */
+function backUpSoon(tx: Transaction, volume: Stored<VolumeRecord>, replacedMs: number): void {
+  const dueAt = backupStateOf(tx, volume.id)?.dueAt;
+  if (dueAt === undefined) return;
+  const soonMs = Math.min(millisOf(dueAt), replacedMs + START_MS);
+  changeBackupState(tx, volume, () => ({ dueAt: timestampOf(soonMs) }));
+}
+
+/** Call it in the transaction that commits a revert or a failover to an unknown copy. */
+export function afterTakingCopy(tx: Transaction, recordId: string, nowMs: number): void {
+  const volume = volumeRecords.get(tx, recordId);
+  if (volume === undefined) return;
+  declineBackups(tx, volume.value.name);
+  backUpSoon(tx, volume, nowMs);
+}
+
+/** Decides on a volume's unknown backups and copies once the restore of such a backup has committed, which adds a rewind with that backup's time. */
 export function afterTaking(view: View, recordId: string): Write | undefined {
   const volume = volumeRecords.get(view, recordId);
   const rewind = volume?.value.rewinds.at(-1);
@@ -114,14 +151,9 @@ export function afterTaking(view: View, recordId: string): Write | undefined {
   );
   if (taken.length === 0) return undefined;
   return (tx) => {
-    decide(tx, taken);
-    // A running cluster cannot take a saved state, so that alone is no reason to ask again.
-    const rest = openRecords(tx);
-    if (rest.every(({ value }) => value.name === '')) decide(tx, rest);
-    // Until the next backup, a restore would choose one of the data that was just replaced.
-    const soonMs = millisOf(rewind.at) + START_MS;
-    changeBackupState(tx, volume, ({ dueAt }) => ({
-      dueAt: dueAt && timestampOf(Math.min(millisOf(dueAt), soonMs)),
-    }));
+    decideOnVolume(tx, taken);
+    const { value } = volumeRecords.get(tx, recordId) ?? volume;
+    volumeRecords.update(tx, recordId, { ...value, setAside: decided(value.setAside) });
+    backUpSoon(tx, volume, millisOf(rewind.at));
   };
 }

@@ -7,7 +7,7 @@ import {
   newestCopyOf,
   poolDirection,
 } from '../../../../shared/model/data/volume-moves.ts';
-import { decided, unknownCopiesOf } from '../../../../shared/model/data/unknown-copies.ts';
+import { decided, takesUnknownCopy } from '../../../../shared/model/data/unknown-copies.ts';
 import {
   datedCopy,
   positionOfCopy,
@@ -227,10 +227,7 @@ export function committed(
     replacedBy: kind === FAILOVER && !isRevert ? operation.dataAt : undefined,
     epoch: record.epoch,
   });
-  const takesUnknown = unknownCopiesOf(record).some(
-    (each) => each.directory === operation.sourceDirectory,
-  );
-  const setAside = takesUnknown ? decided(record.setAside) : record.setAside;
+  const setAside = takesUnknownCopy(record) ? decided(record.setAside) : record.setAside;
   const epoch = record.epoch + 1;
   const step = { step: VolumeOperationStep.SWAPPING, stepAt: timestampOf(nowMs), error: '' };
   return {
