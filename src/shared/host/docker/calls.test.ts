@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { MockEngine } from '../../../../test/support/mock-engine.ts';
 import { call } from './calls.ts';
+import { engineClient } from './client.ts';
 
 test("a failed mount keeps its server and cause, and loses the volume's other options", async () => {
   const head =
@@ -13,5 +15,14 @@ test("a failed mount keeps its server and cause, and loses the volume's other op
     {
       message: `${head}addr=10.0.0.9,********: permission denied`,
     },
+  );
+});
+
+test('a call whose time is up names the engine', async () => {
+  await using engine = await MockEngine.start(() => undefined);
+  const docker = engineClient({ socketPath: engine.socketPath });
+  await assert.rejects(
+    call(() => docker.getVolume('data').inspect({ abortSignal: AbortSignal.timeout(50) })),
+    { message: 'Docker Engine did not respond in time' },
   );
 });

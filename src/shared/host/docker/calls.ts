@@ -86,6 +86,9 @@ export function engineError(error: unknown): unknown {
       cause: error,
     });
   }
+  // Node's own message for an expired signal is only "The operation was aborted".
+  if (error.cause instanceof Error && error.cause.name === 'TimeoutError')
+    return new Error('Docker Engine did not respond in time', { cause: error });
   return error;
 }
 
