@@ -27,14 +27,14 @@ function checkVolume(view: View, id: string, { stack, target }: CreateDeployerBa
 export class DeployerBackups {
   readonly #term: Term;
   readonly #cluster: Pick<ClusterState, 'save'>;
-  readonly #scheduler: Pick<Scheduler, 'startIfDue'>;
+  readonly #scheduler: Pick<Scheduler, 'startIfDue' | 'awaitNodes'>;
   /** The stacks that have such a backup running or waiting. */
   readonly #busy = new Set<string>();
 
   constructor(
     term: Term,
     cluster: Pick<ClusterState, 'save'>,
-    scheduler: Pick<Scheduler, 'startIfDue'>,
+    scheduler: Pick<Scheduler, 'startIfDue' | 'awaitNodes'>,
   ) {
     this.#term = term;
     this.#cluster = cluster;
@@ -59,6 +59,7 @@ export class DeployerBackups {
     }
     this.#busy.add(stack);
     try {
+      await this.#scheduler.awaitNodes(recordIds, signal);
       // The scheduler waits for idle volumes, so one request after another could keep it from running.
       for (const id of recordIds) this.#scheduler.startIfDue(id);
       const own = { recordIds, target: '', isOfDeployer: true };

@@ -1,8 +1,10 @@
 /** Starts the backups, the maintenance and the `after_restore` commands that are due. */
+import { setTimeout as sleep } from 'node:timers/promises';
 import { hostMs } from '../../../../shared/kit/env.ts';
 import { hasHooks } from '../../../../shared/model/backups/backup-hooks.ts';
 import { timestampOf } from '../../../../shared/model/time.ts';
 import type { VolumeBackupState } from '../../../../shared/wire/gen/backups.ts';
+import { NodeStatusState } from '../../../../shared/wire/gen/types.ts';
 import {
   type VolumeRecord,
   VolumeRecordState,
@@ -28,6 +30,7 @@ import { changeState, type Group, maintain, type Member } from './volume-backup.
 const RUNS_PER_NODE = 2;
 /** After a manager's start the nodes need a moment to connect, which is no failure. */
 const CONNECT_MS = 30_000;
+const CONNECT_POLL_MS = 200;
 
 type Entry = Member & { readonly state: VolumeBackupState | undefined };
 
@@ -77,6 +80,18 @@ export class Scheduler {
     else this.#start([entry], step);
   }
 
+  /** A request that a new leader gets waits for the volumes' nodes, as scheduled backups do (BAK87). */
+  async awaitNodes(recordIds: readonly string[], signal: AbortSignal): Promise<void> {
+    const isAwaited = (view: View, id: string): boolean => {
+      const record = volumeRecords.get(view, id)?.value;
+      const node = view.nodes.get(record?.home?.nodeId ?? '');
+      if (record === undefined || node === undefined) return false;
+      return node.status.state !== NodeStatusState.DOWN && this.#isConnecting(record);
+    };
+    while (this.#term.store.view((view) => recordIds.some((id) => isAwaited(view, id))))
+      await sleep(CONNECT_POLL_MS, undefined, { signal });
+  }
+
   /** The node's backups go before its maintenance. */
   #startDue(entry: Entry, wantsMaintenance: boolean): void {
     if (!this.#hasRoom(entry)) return;
@@ -118,9 +133,12 @@ export class Scheduler {
   }
 
   #isIdle({ id, record }: Entry): boolean {
-    const { queue, env } = this.#term;
-    if (queue.isBusy(id) || record.operation !== undefined) return false;
-    return env.nowMs() >= this.#startedMs + CONNECT_MS || !!linkedHome(this.#term, record);
+    if (this.#term.queue.isBusy(id) || record.operation !== undefined) return false;
+    return !this.#isConnecting(record);
+  }
+
+  #isConnecting(record: VolumeRecord): boolean {
+    return this.#term.env.nowMs() < this.#startedMs + CONNECT_MS && !linkedHome(this.#term, record);
   }
 
   /** Work that may not write to its target stays due. */

@@ -63,9 +63,10 @@ export function leadBackups(context: BackupsContext, store: TermStore) {
     listTargets: call(describeTargets),
     removeTarget: (request: RemoveBackupTargetRequest) =>
       store.update((tx) => removeTarget(tx, request)).then(() => ({})),
-    create: call((_, request: CreateBackupRequest, signal) =>
-      createBackups(term, cluster, request, signal),
-    ),
+    create: call(async (_, request: CreateBackupRequest, signal) => {
+      await scheduler.awaitNodes(request.recordIds, signal);
+      return createBackups(term, cluster, request, signal);
+    }),
     createForDeployer: call((_, request: CreateDeployerBackupRequest, signal) =>
       ofDeployers.create(request, signal),
     ),
