@@ -48,14 +48,14 @@ test('[ANON28] a stop or removal warns about exactly the volumes that a plain pr
       task: { runtime: { case: 'container', value: { mounts } } },
     },
   });
-  const textOf = (verb: string, names: string[]): string => {
+  const textOf = (verb: string, names: string[], deletesVolumes = false): string => {
     const anonymousVolumes = [{ target: '/data', isKept: true, names }];
     const facts = {
       ...specFacts([service]),
       binds: () => [ServiceData.create({ service: 'a', anonymousVolumes })],
       isPrunable: (name: string) => name === 'old',
     };
-    const change = PlannedChange.create({ actions: [{ service: 'a', verb }] });
+    const change = PlannedChange.create({ actions: [{ service: 'a', verb, deletesVolumes }] });
     return consequences(facts, change)
       .map(({ text }) => text)
       .join();
@@ -64,6 +64,7 @@ test('[ANON28] a stop or removal warns about exactly the volumes that a plain pr
     assert.match(textOf(verb, ['old', 'new']), /\(old\).*docker volume prune/);
   assert.equal(textOf('stop', ['new']), '');
   assert.equal(textOf('restart', ['old']), '');
+  assert.equal(textOf('remove', ['old'], true), '');
 });
 
 test('[CHG23] an update that discards data is a danger, unless the service is built', () => {

@@ -128,7 +128,10 @@ export function removedVolumes(
   facts: Facts,
   service: Service,
   successors: readonly Version['spec'][],
+  deletesVolumes = false,
 ): Finding[] {
+  const lost = lostVolumes(facts, service, 'Removing the service deletes that data');
+  if (deletesVolumes) return lost;
   const mounted = new Set(
     successors.flatMap(({ task }) => mountsOf(task)).map(({ source }) => source),
   );
@@ -142,7 +145,7 @@ export function removedVolumes(
       ? 'That data stays on its node, but a service that is created again starts without it'
       : 'That data stays on its node until "skein volume rm", and only a service of the same name gets it back';
   return [
-    ...lostVolumes(facts, service, 'Removing the service deletes that data'),
+    ...lost,
     ...prunableVolumes(facts, service),
     ...left.map((use) =>
       findingOf(

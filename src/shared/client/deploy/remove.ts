@@ -21,7 +21,7 @@ export const removeStack = (
   { onWarnings, ...options }: LockOptions & CheckOptions = {},
 ): Promise<void> =>
   withStackLock(cluster, { ...options, stack: name, action: 'removal' }, async (lock) => {
-    if (await removeLocked(cluster, lock, onWarnings)) return;
+    if (await removeLocked(cluster, lock, { warn: onWarnings, deletesVolumes: false })) return;
     throw new ClientError(
       'not-found',
       `stack ${name} not found; list stacks with "skein stack ls"`,
@@ -51,7 +51,7 @@ export const removeStackWithData = (
   { onWarnings, ...options }: LockOptions & CheckOptions,
 ): Promise<RemoveStackDataResponse & { readonly wasFound: boolean }> =>
   withStackLock(cluster, { ...options, stack, action: 'removal' }, async (lock) => {
-    const wasFound = await removeLocked(cluster, lock, onWarnings);
+    const wasFound = await removeLocked(cluster, lock, { warn: onWarnings, deletesVolumes: true });
     const response = await resuming(
       cluster,
       () => cluster.volumes.RemoveStackData({ stack, volumes }, { signal: lock.signal }),
@@ -61,7 +61,11 @@ export const removeStackWithData = (
   });
 
 /** Resolves with false if nothing belongs to the stack. */
-async function removeLocked(cluster: Cluster, lock: StackLock, warn?: Warn): Promise<boolean> {
+async function removeLocked(
+  cluster: Cluster,
+  lock: StackLock,
+  { warn, deletesVolumes }: { readonly warn: Warn | undefined; readonly deletesVolumes: boolean },
+): Promise<boolean> {
   const { control, releases } = cluster;
   const { stack: name, lockId } = lock;
   const list = async () => ({
@@ -74,7 +78,7 @@ async function removeLocked(cluster: Cluster, lock: StackLock, warn?: Warn): Pro
   const first = await resuming(cluster, list, lock);
   if (Object.values(first).every(({ length }) => length === 0)) return false;
   const serviceIds = first.services.map(({ id }) => id);
-  const actions = serviceIds.map((service) => ({ service, verb: 'remove' }));
+  const actions = serviceIds.map((service) => ({ service, verb: 'remove', deletesVolumes }));
   await resuming(cluster, () => warnOf(cluster, { actions }, warn), lock);
   const remove = async (isRetry: boolean): Promise<void> => {
     if (isRetry) await lock.confirm();

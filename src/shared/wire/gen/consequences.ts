@@ -17,9 +17,10 @@ export type PlannedAction = {
   readonly service: string;
   readonly verb: string;
   readonly replicas: number;
+  readonly deletesVolumes: boolean;
 };
 
-const KNOWN_PlannedAction: ReadonlySet<number> = new Set([1, 2, 3]);
+const KNOWN_PlannedAction: ReadonlySet<number> = new Set([1, 2, 3, 4]);
 export const PlannedAction: Codec<PlannedAction> = {
   name: 'skein.v1.PlannedAction',
   create(init: Init<PlannedAction> = {}): PlannedAction {
@@ -27,11 +28,16 @@ export const PlannedAction: Codec<PlannedAction> = {
       service: init.service ?? '',
       verb: init.verb ?? '',
       replicas: init.replicas ?? 0,
+      deletesVolumes: init.deletesVolumes ?? false,
     };
   },
   encode: (message) => encodeWith(PlannedAction.write, message),
   decode: (bytes) => decodeWith('skein.v1.PlannedAction', PlannedAction.read, bytes),
   write(w: Writer, m: PlannedAction): void {
+    if (m.deletesVolumes !== false) {
+      w.bool(m.deletesVolumes);
+      w.varint(32);
+    }
     if (m.replicas !== 0) {
       w.varint(m.replicas);
       w.varint(24);
@@ -49,6 +55,7 @@ export const PlannedAction: Codec<PlannedAction> = {
     let _service: string = '';
     let _verb: string = '';
     let _replicas: number = 0;
+    let _deletesVolumes: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -61,6 +68,9 @@ export const PlannedAction: Codec<PlannedAction> = {
         case 24:
           _replicas = r.uint32();
           break;
+        case 32:
+          _deletesVolumes = r.bool();
+          break;
         default:
           r.skip(tag, KNOWN_PlannedAction);
       }
@@ -69,6 +79,7 @@ export const PlannedAction: Codec<PlannedAction> = {
       service: _service,
       verb: _verb,
       replicas: _replicas,
+      deletesVolumes: _deletesVolumes,
     };
   },
 };

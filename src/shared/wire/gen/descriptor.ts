@@ -2004,6 +2004,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['service', 'service', 1, 'string', 'optional'],
     ['verb', 'verb', 2, 'string', 'optional'],
     ['replicas', 'replicas', 3, 'uint32', 'optional'],
+    ['deletes_volumes', 'deletesVolumes', 4, 'bool', 'optional'],
   ],
   'skein.v1.PlannedMode': [
     ['name', 'name', 1, 'string', 'optional'],
