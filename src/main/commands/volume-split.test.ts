@@ -44,7 +44,10 @@ describe('a split volume', () => {
     await node.Report({ volumes: [left] });
     const { stdout, stderr } = await run('volume:ls', []);
     assert.match(stdout, /^up +b +2(\.0+)?KiB +separate$/m);
-    assert.match(stderr, /split over separate volumes on b, m1\..*: skein volume rm up@b$/m);
+    assert.match(
+      stderr,
+      /split over separate volumes on b, m1\..*"skein volume rm up@b".*: skein volume inspect up$/m,
+    );
     assert.deepEqual(await lines('volume:ls', '-q'), ['up']);
 
     await fails('volume:rm', ['up@b'], /Add --yes/);

@@ -33,7 +33,7 @@ import { type Breakable, openAllocator, openPlacement, type Thread } from './cor
 import { logOf } from './log.ts';
 import { WitnessedNodes } from './witnessed-nodes.ts';
 import { storeOf, watchedController } from './writers.ts';
-import type { StorageOf } from '../../../src/main/workloads/volumes/inventory.ts';
+import type { StorageOf, VolumeInventory } from '../../../src/main/workloads/volumes/inventory.ts';
 import { VolumeStorage } from '../../../src/shared/wire/gen/volume_records.ts';
 import { LeaseBoard } from '../../../src/main/workloads/volumes/leases/lease-board.ts';
 import { leasedVolumes } from '../../../src/main/workloads/volumes/leases/leased-volumes.ts';
@@ -74,6 +74,8 @@ export class SimulatedLeader {
   readonly leases: LeaseBoard;
   /** For each node that has reported: where it keeps a volume. */
   readonly inventories = new Map<string, (name: string) => VolumeStorage>();
+  /** What placement knows of the nodes' volumes, from the next term on. */
+  inventory: VolumeInventory | undefined;
   /** For writes that no client could make. */
   readonly store: Store;
   readonly #host: Host;
@@ -207,7 +209,7 @@ export class SimulatedLeader {
     const placement = new Placement(
       partOf('placement'),
       openPlacement(world, this.#threads, clockErrorMs),
-      undefined,
+      this.inventory,
       canTake,
     );
     const nodes = new WitnessedNodes(partOf('nodes'), world, this.#host.name);

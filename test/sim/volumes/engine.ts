@@ -56,6 +56,8 @@ export class SimulatedEngine {
   isCutOff = false;
   /** Whether it describes itself as Skein's worker, which gets further labels with its tasks. */
   isSkein = false;
+  /** Further plugins in its description. */
+  plugins: { type: string; name: string }[] = [];
   /** If set, the error with which it rejects every task. */
   rejection = '';
   /** How long a container takes to stop. */
@@ -127,7 +129,11 @@ export class SimulatedEngine {
     const plugins = this.isSkein ? [{ type: RUNTIME_PLUGIN, name: 'docker' }] : [];
     const sound = NodeDescription.create({
       hostname: this.id,
-      engine: { engineVersion: '28', labels: { [RUN_LABEL]: 'true' }, plugins },
+      engine: {
+        engineVersion: '28',
+        labels: { [RUN_LABEL]: 'true' },
+        plugins: [...plugins, ...this.plugins],
+      },
     });
     const { hasDiskFailed } = this;
     const outage = { reason: 'i/o error', isLost: true, isDisk: true } as const;

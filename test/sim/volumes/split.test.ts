@@ -70,9 +70,10 @@ for (const [history, steps] of Object.entries(HISTORIES)) {
     await gather();
     assert.deepEqual([hosts(), cluster.runsOn('web').length], [1, 3]);
     const others = cluster.engines.filter(({ running }) => running.length === 0);
-    assert.equal(
-      (await problem()).command,
-      `skein volume rm ${others.map(({ id }) => `data@${id}`).join(' ')}`,
+    const { reason, command } = await problem();
+    assert.equal(command, 'skein volume inspect data');
+    assert.ok(
+      reason.includes(`"skein volume rm ${others.map(({ id }) => `data@${id}`).join(' ')}"`),
     );
     for (const { volumes } of others) volumes.delete('data');
     assert.deepEqual(await problems(), []);

@@ -53,12 +53,18 @@ export type Binding = {
 
 const NONE: readonly Binding[] = [];
 
+/** Undefined for a global service, whose volumes belong to each node. */
+export function replicatedServiceOf(view: View, claimant: Claimant): Service | undefined {
+  const service = claimant.service ?? view.services.get(claimant.serviceId);
+  const mode = service?.spec.mode?.case;
+  return mode === 'replicated' || mode === 'replicatedJob' ? service : undefined;
+}
+
 /** The bindings of a task's mounts. Global services, and volumes of one node or task, have none. */
 export function bindingsOf(view: View, claimant: Claimant): readonly Binding[] {
   const mounts = volumeMountsOf(view, claimant);
-  const service = mounts.length === 0 ? undefined : view.services.get(claimant.serviceId);
-  const mode = service?.spec.mode?.case;
-  if (service === undefined || (mode !== 'replicated' && mode !== 'replicatedJob')) return NONE;
+  const service = mounts.length === 0 ? undefined : replicatedServiceOf(view, claimant);
+  if (service === undefined) return NONE;
   // A volume that is mounted twice is bound once, as writable if either mount is.
   const bindings = mounts
     .toSorted((a, b) => Number(b.readonly) - Number(a.readonly))
@@ -134,7 +140,7 @@ export const isSerialJob = ({ spec }: Service): boolean =>
   spec.mode?.case === 'replicatedJob' && concurrencyOf(spec) === 1;
 
 /** A service whose constraints exclude the home has other data under the same name. */
-function canShare(view: View, { home }: VolumeRecord, { placement }: TaskSpec): boolean {
+export function canShare(view: View, { home }: VolumeRecord, { placement }: TaskSpec): boolean {
   const node = view.nodes.get(home?.nodeId ?? '');
   return node === undefined || constraintTest(placement?.constraints ?? [])(node);
 }

@@ -14,14 +14,18 @@ export type VolumeHolder = {
   /** The key of the data behind a volume that is not local. Older nodes do not report it. */
   readonly key?: string;
   readonly isPooled?: true;
+  /** Absent if it has files, or has not been measured. */
+  readonly isEmpty?: true;
 };
 
 export type VolumeInventory = {
   /** The nodes that have reported a volume of this name to this leader. */
   readonly holders: (name: string) => readonly VolumeHolder[];
+  /** Whether the node has reported its volumes to this leader. Absent if all have. */
+  readonly hasReported?: (nodeId: string) => boolean;
   /** The containers with data that are not tasks, by node ID. */
   readonly containers?: ReadonlyMap<string, readonly ForeignContainer[]>;
-  /** Sets the one function that is called when `containers` has changed. */
+  /** Sets the one function that is called when `containers` has changed, or a node has reported for the first time. */
   readonly watchContainers?: (changed: () => void) => void;
   readonly paths?: PathSurvey;
   /** Asks a node what an archive would change. Resolves with the cause if it cannot say. */

@@ -23,6 +23,7 @@ import { implement, type Implementation } from '../../cluster/rpc/service.ts';
 import { IGNORE_TASKS } from '../../cluster/store/interest.ts';
 import type { Change, Store } from '../../cluster/store/transaction.ts';
 import { heldBy } from './held.ts';
+import { namesWithNewHolders, storeHolders } from './holders.ts';
 import { NodeStatusState } from '../../../shared/wire/gen/types.ts';
 import { VolumeStorage } from '../../../shared/wire/gen/volume_records.ts';
 import type { StorageOf, VolumeHolder, VolumeInventory } from './inventory.ts';
@@ -105,11 +106,12 @@ export class NodeVolumes implements VolumeInventory {
   readonly holders = (name: string): readonly VolumeHolder[] =>
     [...this.named(name)]
       .filter(([nodeId]) => !this.#store.head((view) => hasRemovedData(view, nodeId, name)))
-      .map(([nodeId, { isLocal, key, isPooled }]) => ({
+      .map(([nodeId, { isLocal, key, isPooled, size }]) => ({
         nodeId,
         isLocal,
         ...(!isLocal && key !== '' && { key }),
         ...(isPooled && { isPooled }),
+        ...(size?.bytes === 0 && { isEmpty: true }),
       }));
 
   /** The volumes of this name, by node ID. */
@@ -177,13 +179,16 @@ export class NodeVolumes implements VolumeInventory {
       );
     }
     const byName = new Map(volumes.map((volume) => [volume.name, volume]));
+    const isFirst = !this.hasReported(nodeId);
     this.#reports.set(nodeId, { volumes: byName, isComplete: !truncated });
-    if (!deepEqual(containers, this.containers.get(nodeId) ?? [])) {
+    if (isFirst || !deepEqual(containers, this.containers.get(nodeId) ?? [])) {
       this.containers.set(nodeId, containers.slice(0, REPORTED_CONTAINERS_MAX));
       this.#onContainers?.();
     }
     await this.#reviewRemoved(nodeId);
     await this.#believe(nodeId);
+    for (const name of this.#store.head((view) => namesWithNewHolders(view, this, volumes)))
+      await this.#store.update((tx) => storeHolders(tx, this, name, this.#env.newId));
     const records = this.#store.head((view) => volumeRecords.all(view));
     await Promise.all(
       records

@@ -110,10 +110,12 @@ export type ModeChange = {
 
 /** What `setMode` would do. @throws RpcError if it would be refused */
 export function planMode(view: View, name: string, mode: VolumeMode): ModeChange {
-  const policy = volumePolicies.find(view, name)[0]?.value.mode ?? VolumeMode.UNSET;
+  const { mode: policy = VolumeMode.UNSET, holders = [] } =
+    volumePolicies.find(view, name)[0]?.value ?? {};
   const records = governedBy(view, name).map(({ value }) => value);
   const previous = records.find((record) => record.mode !== mode)?.mode ?? policy;
-  if (previous === mode) return { isChange: false, previous };
+  // The user's `per-node` frees the tasks from the nodes on which the volume was found.
+  if (previous === mode) return { isChange: holders.length > 0, previous };
   if (mode === VolumeMode.PER_NODE) for (const record of records) refuseForgetting(record);
   if (isSticky(mode)) {
     // Its home would count as certain, without the marker that a follow or pinned volume has.
@@ -143,7 +145,7 @@ export function setMode(
   newId: () => string,
 ): ModeChange {
   const change = planMode(tx, name, mode);
-  if (!change.isChange) return change;
+  if (!change.isChange && mode !== VolumeMode.PER_NODE) return change;
   for (const { id, value } of governedBy(tx, name)) {
     if (mode === VolumeMode.PER_NODE) volumeRecords.remove(tx, id);
     else if (value.mode !== mode) {
@@ -154,7 +156,7 @@ export function setMode(
       });
     }
   }
-  updatePolicy(tx, name, { mode }, newId);
+  updatePolicy(tx, name, { mode, isChosen: true, holders: [] }, newId);
   return change;
 }
 

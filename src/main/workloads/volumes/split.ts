@@ -5,9 +5,11 @@ import { GROUP_LABEL } from '../../../shared/model/data/data-groups.ts';
 import { concurrencyOf, keepsReplicasApart } from '../../../shared/model/data/data-sharing.ts';
 import { declaringStackOf } from '../../../shared/stack/labels.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
-import { VolumeMode } from '../../../shared/wire/gen/volume_records.ts';
+import { VolumeMode, type VolumePlace } from '../../../shared/wire/gen/volume_records.ts';
 import type { NamedVolume, ReportedVolume, VolumeSplit } from '../../../shared/wire/gen/volumes.ts';
-import type { View } from '../../cluster/store/view.ts';
+import type { TaskRow, View } from '../../cluster/store/view.ts';
+import { claimantOf } from './bindings.ts';
+import { handMadeOn, volumeLackedBy } from './holders.ts';
 import { machineOf } from './machines.ts';
 import { placedTasks, type ServiceMount, taskMounts } from './mounts.ts';
 import { placeOf, volumeRecords } from './stored.ts';
@@ -92,9 +94,10 @@ function adviceOf(
   const users = [...new Set(parts.flatMap((part) => [...part.users]))].toSorted();
   if (users.length === 0 && record !== undefined) {
     const references = nodes.map((node) => `${name}@${placeOf(node).hostname}`);
+    // The command never deletes them, because they may be the only copy.
     return {
-      problem: `${cause} copy the files that you need from ${nodeNames(nodes)}, where no task uses them, and delete the rest`,
-      command: skeinCommand('volume', 'rm', ...references),
+      problem: `${cause} copy the files that you need from ${nodeNames(nodes)}, where no task uses them, and then run "${skeinCommand('volume', 'rm', ...references)}". To see their sizes`,
+      command: skeinCommand('volume', 'inspect', name),
     };
   }
   // The last replica of any other service could stay on another node.
@@ -108,6 +111,46 @@ function adviceOf(
   };
 }
 
+const separateVolumes = (parts: readonly Part[]): VolumeSplit['volumes'] =>
+  parts.map(({ node, users, report }) => ({
+    ...placeOf(node),
+    size: report?.size,
+    usedBy: [...users].toSorted(),
+  }));
+
+/** Plain volumes that an older version has let engines create in place of one with driver options (SPLIT6). */
+function ofHandMade(
+  view: View,
+  { name, usedBy }: NamedVolume,
+  reports: ReadonlyMap<string, ReportedVolume>,
+): VolumeSplit | undefined {
+  const holders = handMadeOn(view, name);
+  const tasks = holders.length === 0 ? [] : placedTasks(view, usedBy, name);
+  const parts = [...reports].flatMap(([nodeId, report]) => {
+    const node = view.nodes.get(nodeId);
+    const users = tasks
+      .filter((task) => task.nodeId === nodeId)
+      .filter((task) => volumeLackedBy(view, claimantOf(task), nodeId)?.name === name)
+      .filter((task) => isAllowedOnAny(view, task, holders))
+      .map((task) => task.shared().serviceAnnotations.name);
+    return node && report.isLocal && users.length > 0
+      ? { node, report, users: new Set(users) }
+      : [];
+  });
+  const [user] = parts.flatMap(({ users }) => [...users]);
+  if (user === undefined) return undefined;
+  const problem =
+    `it was created with driver options on ${holders.map(({ hostname }) => hostname).join(', ')}, but service ${user} ` +
+    `uses a plain volume of that name on ${nodeNames(parts.map(({ node }) => node))}. Its next task gets the one with options, so copy the files that you need first. ` +
+    `If each node should have its own, run "${skeinCommand('volume', 'update', '--mode', 'per-node', name)}". To see its tasks`;
+  return { volumes: separateVolumes(parts), problem, command: skeinCommand('service', 'ps', user) };
+}
+
+const isAllowedOnAny = (view: View, task: TaskRow, places: readonly VolumePlace[]): boolean =>
+  places
+    .flatMap(({ nodeId }) => view.nodes.get(nodeId) ?? [])
+    .some(constraintTest(task.shared().spec.placement?.constraints ?? []));
+
 /** @param reports the volumes of this name, by node ID */
 export function splitOf(
   view: View,
@@ -116,17 +159,13 @@ export function splitOf(
   reports: ReadonlyMap<string, ReportedVolume>,
 ): VolumeSplit | undefined {
   const { record, writtenMode } = volume;
-  if (writtenMode === VolumeMode.PER_NODE || record?.operation || record?.unconfirmed)
-    return undefined;
+  if (writtenMode === VolumeMode.PER_NODE) return ofHandMade(view, volume, reports);
+  if (record?.operation || record?.unconfirmed) return undefined;
   if (reports.values().some(({ isLocal }) => !isLocal)) return undefined;
   const fixed = mounts.filter(({ name, mount }) => name === mount.source && !name.includes('{{'));
   const parts = partsOf(view, volume, fixed, reports);
   if (parts.length < (record?.home === undefined ? 2 : 1)) return undefined;
-  const volumes = parts.map(({ node, users, report }) => ({
-    ...placeOf(node),
-    size: report?.size,
-    usedBy: [...users].toSorted(),
-  }));
+  const volumes = separateVolumes(parts);
   // Outside stacks, a volume on each node is Swarm's documented default.
   const isProblem =
     writtenMode !== VolumeMode.LOOSE &&

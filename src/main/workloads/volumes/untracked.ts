@@ -84,7 +84,7 @@ export function untrackedCause(
   const first = writers.find((each) => !isGlobal(each)) ?? writers[0];
   if (first === undefined) {
     const cause =
-      'every service mounts it read-only, and only a volume that a task writes to is tracked';
+      'every service mounts it read-only, and such a volume is tracked only if a task has found it on exactly one node';
     return { cause, command: unset, fromMs: changedMs + DEPLOY_MS };
   }
   if (isGlobal(first)) {

@@ -3,6 +3,7 @@ import { isOnNode, dataText } from '../../model/data/data.ts';
 import { staysOnWatchedHost } from '../../model/data/host-watchers.ts';
 import { ANONYMOUS } from '../../model/data/node-data.ts';
 import { isSticky, modeName } from '../../model/data/volumes.ts';
+import { constraintTest } from '../../model/placement/constraints.ts';
 import type { PlannedDrain } from '../../wire/gen/consequences.ts';
 import { NodeSpecAvailability } from '../../wire/gen/specs.ts';
 import { VolumeMode } from '../../wire/gen/volume_records.ts';
@@ -13,6 +14,7 @@ import {
   boundServices,
   type Facts,
   type Finding,
+  handMadeNodesOf,
   homeOf,
   isLooseByDefault,
   taskCount,
@@ -116,15 +118,30 @@ function* ofDirectories(facts: Facts, drain: PlannedDrain): Iterable<Finding> {
   }
 }
 
-/** Anonymous volumes, and the data of replicas that have their own on each node. */
-function* unrecorded(facts: Facts, nodeId: string): Iterable<Finding> {
+/** Anonymous volumes, volumes that were made by hand with options, and the data of replicas that have their own on each node. */
+function* unrecorded(facts: Facts, drain: PlannedDrain): Iterable<Finding> {
+  const { nodeId } = drain;
   for (const service of facts.services) {
     const version = versionOf(service.spec, service, facts);
     const { name, spec, uses } = version;
     if (uses.length === 0 || !facts.nodeIdsOf(service).includes(nodeId)) continue;
     yield* lostVolumes(facts, service, NOT_MOVED);
     if (spec.mode?.case !== 'replicated') continue;
-    for (const use of uses.filter((each) => each.writes && isOnNode(each))) {
+    const matches = constraintTest(spec.task.placement?.constraints ?? []);
+    for (const use of uses.filter(isOnNode)) {
+      const holders = handMadeNodesOf(facts, spec, use).filter(matches);
+      if (
+        isOnlyHere(
+          facts,
+          drain,
+          holders.map(({ id }) => id),
+        )
+      ) {
+        const text = `service ${name} stops and waits until this node is active again: volume ${use.name} was created here with driver options, and does not move`;
+        yield left('warning', name, use.name, text);
+        continue;
+      }
+      if (!use.writes) continue;
       const home = homeOf(facts, version, use);
       if (home !== undefined && (use.scope === 'slot' || home.nodeIds.includes(nodeId))) continue;
       yield left(
@@ -156,5 +173,5 @@ export function* drained(facts: Facts, drain: PlannedDrain): Iterable<Finding> {
   if (!leaveVolumes) yield* unverified(facts, nodeId);
   yield* ofDirectories(facts, drain);
   yield* ofWatchers(facts, drain);
-  yield* unrecorded(facts, nodeId);
+  yield* unrecorded(facts, drain);
 }

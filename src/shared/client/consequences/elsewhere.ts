@@ -3,6 +3,7 @@ import { constraintTest } from '../../model/placement/constraints.ts';
 import { replicasShare, sharesData } from '../../model/data/data-sharing.ts';
 import { dataText, type DataUse, isWithin } from '../../model/data/data.ts';
 import { bindModeOf } from '../../model/data/node-data.ts';
+import { isLocalVolume } from '../../model/data/volumes.ts';
 import { stackOf } from '../../stack/labels.ts';
 import { VolumeMode } from '../../wire/gen/volume_records.ts';
 import { skeinCommand } from '../diagnosis/diagnosis.ts';
@@ -10,12 +11,15 @@ import {
   boundServices,
   excludes,
   type Finding,
+  handMadeNodesOf,
   type Home,
   homeOf,
   newAmong,
   taskCount,
+  type Version,
 } from './facts.ts';
 import { followCommand, inOrder, left } from './left-behind.ts';
+import { isExternalOfStack } from './replaced.ts';
 import { chosenMode, displacesTask, type Update } from './update.ts';
 
 const follows = ({ volume }: Home): boolean => volume?.mode === VolumeMode.FOLLOW;
@@ -116,6 +120,35 @@ function* excluded(update: Update): Iterable<Finding> {
   yield left(update, use, `${lead}. ${conflict ?? `Its new task waits until you ${fix}`}`);
 }
 
+/** Constraints that exclude every node with a volume that has no record (CHG35). */
+function* excludedHolders(update: Update): Iterable<Finding> {
+  const { facts, deploy, stored, before, after } = update;
+  const { name, spec } = after;
+  if (taskCount(spec) === Infinity || (spec.task.placement?.constraints.length ?? 0) === 0) return;
+  const anywhere = { ...spec, task: { ...spec.task, placement: undefined } };
+  const isAway = (version: Version, { key }: DataUse): boolean =>
+    version.uses.some((use) => use.key === key) &&
+    facts.keysOfVolume(key, version.spec)?.length === 0;
+  for (const use of after.uses) {
+    if (use.mount === undefined || !isLocalVolume(use.mount)) continue;
+    const isKept = before?.uses.some(({ key }) => key === use.key) === true;
+    const holders = handMadeNodesOf(facts, spec, use).map(({ id }) => id);
+    const lead = `the constraints of service ${name} exclude every node that has volume ${use.name}`;
+    const runsThere = stored && facts.nodeIdsOf(stored).some((id) => holders.includes(id));
+    if (runsThere && excludes(facts, spec, holders)) {
+      yield left(update, use, `${lead}, which does not move. Its new task waits; change them`);
+      continue;
+    }
+    if (!isAway(after, use) || (before !== undefined && isAway(before, use))) continue;
+    if (!facts.keysOfVolume(use.key, anywhere)?.length) continue;
+    // Other rules report these cases.
+    if (isKept ? use.writes : isExternalOfStack(after.spec, use)) continue;
+    if (facts.volumes().some((each) => each.name === use.key && each.record?.home)) continue;
+    if (holders.length > 0 || chosenMode(facts, use, deploy) !== VolumeMode.PER_NODE)
+      yield left(update, use, `${lead}, so it starts on a new, empty one`);
+  }
+}
+
 /** A new mount of a directory that contains those of other services in its stack. */
 function* aroundDirectories(update: Update): Iterable<Finding> {
   const { facts, before, after, specAfter } = update;
@@ -137,4 +170,6 @@ function* aroundDirectories(update: Update): Iterable<Finding> {
 }
 
 export const elsewhere = (update: Update): Finding[] =>
-  [onTwoNodes, excluded, aroundDirectories].flatMap((rule) => Array.from(rule(update)));
+  [onTwoNodes, excluded, excludedHolders, aroundDirectories].flatMap((rule) =>
+    Array.from(rule(update)),
+  );

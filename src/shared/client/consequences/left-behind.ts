@@ -9,7 +9,15 @@ import { bindModeOf } from '../../model/data/node-data.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
 import type { VolumeMode } from '../../wire/gen/volume_records.ts';
 import { skeinCommand } from '../diagnosis/diagnosis.ts';
-import { type Finding, type Home, homeOf, isLooseByDefault, taskCount, warning } from './facts.ts';
+import {
+  type Finding,
+  handMadeNodesOf,
+  type Home,
+  homeOf,
+  isLooseByDefault,
+  taskCount,
+  warning,
+} from './facts.ts';
 import { placeOf } from './replaced.ts';
 import { chosenMode, displacesTask, introduced, type Update } from './update.ts';
 import { gatherCommands, shareCommand } from './fixes.ts';
@@ -89,7 +97,10 @@ function* split(update: Update): Iterable<Finding> {
   };
   for (const use of introduced(update, isSplit)) {
     const home = homeOf(facts, after, use);
-    const hasData = home !== undefined || before?.uses.some(({ key }) => key === use.key) === true;
+    const hasData =
+      home !== undefined ||
+      before?.uses.some(({ key }) => key === use.key) === true ||
+      facts.keysOfVolume(use.name, after.spec)?.includes(use.name) === true;
     if (!hasData) continue;
     const who =
       before === undefined &&
@@ -124,6 +135,7 @@ function* departed(update: Update): Iterable<Finding> {
         'written on other nodes stays there, and is not merged';
       yield left(update, use, text);
     } else if (displacesTask(update) && homeOf(facts, before, use)?.stays !== true) {
+      if (handMadeNodesOf(facts, after.spec, use).length > 0) continue;
       yield left(
         update,
         use,

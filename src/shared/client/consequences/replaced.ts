@@ -91,14 +91,19 @@ export function* replacedFiles(
   }
 }
 
+export const isExternalOfStack = ({ annotations }: Version['spec'], { mount }: DataUse): boolean =>
+  DOCKER_LABEL in annotations.labels &&
+  mount !== undefined &&
+  isLocalVolume(mount) &&
+  declaringStackOf(mount) === undefined;
+
 /** Compose refuses an external volume that does not exist. */
 export function* missingExternal(update: Update): Iterable<Finding> {
   const { facts, before, after } = update;
-  if (!(DOCKER_LABEL in after.spec.annotations.labels)) return;
-  for (const { mount, name, scope } of newAmong(after.uses, before?.uses)) {
-    const isExternal = mount && isLocalVolume(mount) && declaringStackOf(mount) === undefined;
+  for (const use of newAmong(after.uses, before?.uses)) {
+    const { name, scope } = use;
     if (
-      isExternal !== true ||
+      !isExternalOfStack(after.spec, use) ||
       scope !== 'service' ||
       facts.keysOfVolume(name, after.spec)?.length !== 0
     )

@@ -39,13 +39,16 @@ async function markerIn(file: string): Promise<VolumeMarker | undefined> {
 }
 
 /** The bytes that the files take on disk; undefined if there are too many, or they cannot be read. */
-export async function measure(dataPath: string): Promise<number | undefined> {
+export async function measure(
+  dataPath: string,
+  entriesMax = MEASURED_ENTRIES_MAX,
+): Promise<number | undefined> {
   let [entries, bytes] = [0, 0];
   const counted = new Set<bigint>();
   try {
     for await (const path of walk(dataPath)) {
       entries += 1;
-      if (entries > MEASURED_ENTRIES_MAX) return undefined;
+      if (entries > entriesMax) return undefined;
       bytes += await diskBytes(path, counted);
     }
     return bytes;

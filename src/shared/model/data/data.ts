@@ -1,4 +1,5 @@
 /** The data that a task uses, described in the same way for every kind of mount. */
+import type { Service } from '../../wire/gen/objects.ts';
 import type { ServiceSpec, TaskSpec } from '../../wire/gen/specs.ts';
 import { type Mount, MountType } from '../../wire/gen/types.ts';
 import { cleanPath, mountsOf } from '../tasks/docker-socket.ts';
@@ -34,7 +35,11 @@ export type DataUse = {
 };
 
 /** A task, or the task that a slot is about to get. */
-export type Claimant = VolumeOwner & { readonly spec: TaskSpec };
+export type Claimant = VolumeOwner & {
+  readonly spec: TaskSpec;
+  /** Takes the place of the stored service, which a one-off command may lack. */
+  readonly service?: Service;
+};
 
 export const claimantOfSlot = (
   { id, spec }: { readonly id: string; readonly spec: ServiceSpec },

@@ -4259,6 +4259,8 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['mode', 'mode', 2, 'skein.v1.VolumeMode', 'optional'],
     ['settings', 'settings', 3, 'skein.v1.VolumeSettings', 'optional'],
     ['coverage', 'coverage', 4, 'skein.v1.StackCoverage', 'optional'],
+    ['holders', 'holders', 10, 'skein.v1.VolumePlace', 'repeated'],
+    ['is_chosen', 'isChosen', 11, 'bool', 'optional'],
   ],
   'skein.v1.StackCoverage': [
     ['expendable', 'expendable', 1, 'bool', 'optional'],

@@ -3192,9 +3192,11 @@ export type VolumePolicy = {
   readonly mode: VolumeMode;
   readonly settings: VolumeSettings | undefined;
   readonly coverage: StackCoverage | undefined;
+  readonly holders: readonly VolumePlace[];
+  readonly isChosen: boolean;
 };
 
-const KNOWN_VolumePolicy: ReadonlySet<number> = new Set([1, 2, 3, 4]);
+const KNOWN_VolumePolicy: ReadonlySet<number> = new Set([1, 2, 3, 4, 10, 11]);
 export const VolumePolicy: Codec<VolumePolicy> = {
   name: 'skein.v1.VolumePolicy',
   create(init: Init<VolumePolicy> = {}): VolumePolicy {
@@ -3203,12 +3205,24 @@ export const VolumePolicy: Codec<VolumePolicy> = {
       mode: init.mode ?? 0,
       settings: init.settings === undefined ? undefined : VolumeSettings.create(init.settings),
       coverage: init.coverage === undefined ? undefined : StackCoverage.create(init.coverage),
+      holders: (init.holders ?? []).map((v) => VolumePlace.create(v)),
+      isChosen: init.isChosen ?? false,
     };
   },
   encode: (message) => encodeWith(VolumePolicy.write, message),
   decode: (bytes) => decodeWith('skein.v1.VolumePolicy', VolumePolicy.read, bytes),
   write(w: Writer, m: VolumePolicy): void {
     let mark = 0;
+    if (m.isChosen !== false) {
+      w.bool(m.isChosen);
+      w.varint(88);
+    }
+    for (let i = m.holders.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      VolumePlace.write(w, m.holders[i]!);
+      w.close(mark);
+      w.varint(82);
+    }
     if (m.coverage !== undefined) {
       mark = w.length;
       StackCoverage.write(w, m.coverage);
@@ -3236,6 +3250,8 @@ export const VolumePolicy: Codec<VolumePolicy> = {
     let _mode: VolumeMode = 0;
     let _settings: VolumeSettings | undefined;
     let _coverage: StackCoverage | undefined;
+    const _holders: VolumePlace[] = [];
+    let _isChosen: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -3253,6 +3269,13 @@ export const VolumePolicy: Codec<VolumePolicy> = {
           _coverage = StackCoverage.read(r, (inner = r.nested(end)));
           r.leave(inner);
           break;
+        case 82:
+          _holders.push(VolumePlace.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
+        case 88:
+          _isChosen = r.bool();
+          break;
         default:
           r.skip(tag, KNOWN_VolumePolicy);
       }
@@ -3262,6 +3285,8 @@ export const VolumePolicy: Codec<VolumePolicy> = {
       mode: _mode,
       settings: _settings,
       coverage: _coverage,
+      holders: _holders,
+      isChosen: _isChosen,
     };
   },
 };

@@ -10,6 +10,7 @@ import {
   writesSharableData,
 } from '../../../../shared/model/data/data.ts';
 import { constraintTest } from '../../../../shared/model/placement/constraints.ts';
+import { isAvailable } from '../../../../shared/model/nodes/node-status.ts';
 import { isJob } from '../../../../shared/model/checks/service-checks.ts';
 import { mayOverlap, sharesData } from '../../../../shared/model/data/data-sharing.ts';
 import { mountsOf } from '../../../../shared/model/tasks/docker-socket.ts';
@@ -22,6 +23,7 @@ import type { Node, Service } from '../../../../shared/wire/gen/objects.ts';
 import { type Mount, MountVolumeOptions } from '../../../../shared/wire/gen/types.ts';
 import type { TaskRow, View } from '../../../cluster/store/view.ts';
 import { bindingsOf, holderSlotsOf } from '../../../workloads/volumes/bindings.ts';
+import { unrecordedOf } from '../../../workloads/volumes/holders.ts';
 import { knownDataUses, policyOf } from '../../../workloads/volumes/locate.ts';
 import { isSameMachine } from '../../../workloads/volumes/machines.ts';
 import { bindHolderSlotsOf } from '../../../workloads/volumes/node-data/binds.ts';
@@ -85,13 +87,12 @@ function ownerOf(view: View, service: Service): { owner: Claimant; node: Node | 
   const [last] = newestFirst(hasData ? view.tasks.byService(service.id) : [])
     .filter((row) => hasStarted(row) && row.slot === (holder ?? row.slot))
     .toSorted((a, b) => a.slot - b.slot || Number(isLive(b)) - Number(isLive(a)));
-  const owner = claimantOfSlot(
-    service,
-    holder ?? last?.slot ?? Number(mode?.case === 'replicated'),
-  );
+  const slot = holder ?? last?.slot ?? Number(mode?.case === 'replicated');
+  const owner = { ...claimantOfSlot(service, slot), service };
   const { homes, preferred, problem } = dataPinOf(view, owner);
   if (problem !== '') throw failedPrecondition(`the service is ${problem}`);
-  const home = homes?.find((id) => id === last?.nodeId) ?? homes?.[0];
+  const available = homes?.flatMap((id) => view.nodes.get(id) ?? []).filter(isAvailable) ?? [];
+  const home = (available.find(({ id }) => id === last?.nodeId) ?? available[0])?.id ?? homes?.[0];
   const node = view.nodes.get(home ?? preferred ?? last?.nodeId ?? '');
   // Without tracked data, the constraints decide, as they do for set-aside data on another node (RUN7).
   const allows = constraintTest(service.spec.task.placement?.constraints ?? []);
@@ -136,12 +137,13 @@ export function dataOfRun(view: View, service: Service, writesAnyway: boolean): 
     (use) => use.writes && written.some((other) => isSameData(use, other)),
   );
   const readOnly = taken.flatMap(({ file }) => file?.target ?? []);
+  const tracked = [...bindings, ...unrecordedOf(view, owner).filter((each) => each.needsPlainData)];
   const mounts = mountsOf(task).map((mount) => {
     const source = sourceOf(mount, owner);
     const isTaken = taken.some((use) => use.mount === mount);
     if (isTaken) readOnly.push(mount.target);
     const own = { ...mount, source, readonly: mount.readonly || isTaken };
-    return isLocalVolume(mount) && !bindings.some(({ name }) => name === source)
+    return isLocalVolume(mount) && !tracked.some(({ name }) => name === source)
       ? untracked(own)
       : own;
   });

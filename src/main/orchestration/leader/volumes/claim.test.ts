@@ -47,10 +47,10 @@ test('[VOL5] a new service goes to the one machine that has its volume', async (
 });
 
 test('[VOL5] a volume on several machines is loose, and one with driver options is not tracked', async () => {
-  assert.deepEqual(await claimWith(on('n2', 'n3')), [false, VolumeMode.LOOSE, 'n2']);
+  assert.deepEqual(await claimWith(on('n2', 'n3')), [false, undefined, undefined]);
   assert.deepEqual(await claimWith(on('n2', 'n1')), [true, VolumeMode.LOOSE, 'n1']);
   const nfs = [{ nodeId: 'n2', isLocal: false }];
-  assert.deepEqual(await claimWith(nfs), [true, VolumeMode.PER_NODE, undefined]);
+  assert.deepEqual(await claimWith(nfs), [false, VolumeMode.PER_NODE, undefined]);
 });
 
 test('[OWN3] a record keeps the first stack that declares its volume', async () => {

@@ -23,11 +23,18 @@ import {
   claimantOf,
   writtenNamesOf,
 } from '../../../workloads/volumes/bindings.ts';
-import type { VolumeInventory } from '../../../workloads/volumes/inventory.ts';
-import { isSameMachine } from '../../../workloads/volumes/machines.ts';
+import {
+  storeHolders,
+  type Unrecorded,
+  unrecordedOf,
+  withoutNamesakes,
+} from '../../../workloads/volumes/holders.ts';
+import type { VolumeHolder, VolumeInventory } from '../../../workloads/volumes/inventory.ts';
+import { isSameMachine, nodesOfMachine } from '../../../workloads/volumes/machines.ts';
 import { hasRemovedData } from '../../../workloads/volumes/removed-data.ts';
-import { placeOf, updatePolicy, volumeRecords } from '../../../workloads/volumes/stored.ts';
+import { placeOf, volumeRecords } from '../../../workloads/volumes/stored.ts';
 import { newestFirst } from '../services/core/tasks.ts';
+import { dataPinOf } from './data-pin.ts';
 import { hasStarted } from './evidence.ts';
 import { stopExpectingHook } from '../../../workloads/volumes/expected-hook.ts';
 
@@ -39,7 +46,7 @@ type Location = Pick<VolumeRecord, 'mode' | 'state' | 'home'> &
 /** The first record of a task's volume. */
 export const newRecord = (
   row: TaskRow,
-  binding: Binding,
+  binding: Pick<Binding, 'name' | 'holder' | 'mount'>,
   place: Location,
   nowMs: number,
 ): VolumeRecord =>
@@ -60,7 +67,7 @@ export const newRecord = (
 export function withUser(
   record: VolumeRecord,
   task: Claimant,
-  { holder, mount }: Binding,
+  { holder, mount }: Pick<Binding, 'holder' | 'mount'>,
 ): VolumeRecord {
   const service = task.serviceAnnotations.name;
   if (record.users.some((user) => user.service === service && user.slot === holder)) return record;
@@ -73,7 +80,7 @@ export function withUser(
 }
 
 /** A volume that was in use before it had a record keeps its behavior unless a mode is set. */
-export const inUseOn = (node: Node, { written }: Binding): Location => ({
+export const inUseOn = (node: Node, { written }: Pick<Binding, 'written'>): Location => ({
   mode: written ?? VolumeMode.LOOSE,
   state: BOUND,
   home: placeOf(node),
@@ -95,8 +102,8 @@ export class VolumeClaims {
    */
   claim(tx: Transaction, row: TaskRow, node: Node): boolean {
     const claimant = claimantOf(row);
-    const found = bindingsOf(tx, claimant).filter(
-      (binding) => binding.record === undefined && this.#recordExistingData(tx, row, binding, node),
+    const found = unrecordedOf(tx, claimant).filter((volume) =>
+      this.#recordExistingData(tx, row, volume, node),
     );
     if (found.length > 0) return false;
     const bindings = bindingsOf(tx, claimant);
@@ -109,33 +116,43 @@ export class VolumeClaims {
     return true;
   }
 
-  /** Creates the record for existing data. @returns whether that changes where the task goes */
-  #recordExistingData(tx: Transaction, row: TaskRow, binding: Binding, chosen: Node): boolean {
-    const isInGroup = GROUP_LABEL in row.shared().serviceAnnotations.labels;
-    if (binding.mount.readonly && !isInGroup) return false;
-    const { name, written } = binding;
-    if (written === undefined && this.#inventory.holders(name).some(({ isLocal }) => !isLocal)) {
-      updatePolicy(tx, name, { mode: VolumeMode.PER_NODE }, this.#env.newId);
-      return false;
-    }
+  /** Stores where nodes have the volume. @returns whether that changes where the task goes */
+  #recordExistingData(tx: Transaction, row: TaskRow, volume: Unrecorded, chosen: Node): boolean {
+    const { name, mount, written, needsPlainData } = volume;
+    const reported = this.#inventory.holders(name);
+    const keepOnHolders = (): boolean => {
+      storeHolders(tx, this.#inventory, name, this.#env.newId);
+      return dataPinOf(tx, claimantOf(row)).homes?.includes(chosen.id) === false;
+    };
+    if (written === undefined && reported.some(({ isLocal }) => !isLocal)) return keepOnHolders();
+    if (!needsPlainData) return false;
+    const onlyReads = mount.readonly && !(GROUP_LABEL in row.shared().serviceAnnotations.labels);
+    if (onlyReads && hasMadeEmpty(tx, row, reported)) return false;
     const last = lastNodeOf(tx, row, name);
-    const place = last ? inUseOn(last, binding) : this.#reported(tx, row, binding, chosen);
+    const place = last ? inUseOn(last, volume) : this.#reported(tx, row, volume, chosen);
     if (place === undefined) return false;
-    volumeRecords.create(tx, this.#env.newId(), newRecord(row, binding, place, this.#env.nowMs()));
-    return !isSameMachine(tx, place.home?.nodeId ?? '', chosen.id);
+    const isHere = isSameMachine(tx, place.home?.nodeId ?? '', chosen.id);
+    const isOnSeveral = place.mode === VolumeMode.LOOSE || volume.holders.length > 1;
+    if (last === undefined && written === undefined && isOnSeveral) {
+      // A loose record would let the task start on a node without the volume. Readers need no record.
+      if ((onlyReads || !isHere) && keepOnHolders()) return true;
+      if (onlyReads) return false;
+    }
+    volumeRecords.create(tx, this.#env.newId(), newRecord(row, volume, place, this.#env.nowMs()));
+    return !isHere;
   }
 
   /** Where nodes that the task could run on have reported the volume. */
-  #reported(view: View, row: TaskRow, binding: Binding, chosen: Node): Location | undefined {
+  #reported(view: View, row: TaskRow, volume: Unrecorded, chosen: Node): Location | undefined {
     const matches = constraintTest(row.shared().spec.placement?.constraints ?? []);
-    const holders = this.#inventory
-      .holders(binding.name)
-      .flatMap(({ nodeId }) => view.nodes.get(nodeId) ?? [])
-      .filter(matches);
+    const allowed = this.#inventory
+      .holders(volume.name)
+      .filter(({ nodeId }) => nodesOfMachine(view, nodeId).some(matches));
+    const holders = withoutNamesakes(allowed).flatMap(({ nodeId }) => view.nodes.get(nodeId) ?? []);
     const home = holders.find(({ id }) => isSameMachine(view, id, chosen.id)) ?? holders[0];
     if (home === undefined) return undefined;
     const others = holders.filter(({ id }) => !isSameMachine(view, id, home.id));
-    const mode = binding.written ?? (others.length === 0 ? VolumeMode.FOLLOW : VolumeMode.LOOSE);
+    const mode = volume.written ?? (others.length === 0 ? VolumeMode.FOLLOW : VolumeMode.LOOSE);
     return { mode, state: BOUND, home: placeOf(home), formerHomes: others.map(placeOf) };
   }
 
@@ -145,7 +162,8 @@ export class VolumeClaims {
     if (record === undefined) {
       const mode = binding.written ?? defaultModeOf(binding, node);
       // A reader's record stays tentative. It only brings a writer that is placed later to its node.
-      if (mount.readonly && (!isSticky(mode) || this.#inventory.holders(name).length > 0)) return;
+      const hasFiles = this.#inventory.holders(name).some(({ isEmpty }) => !isEmpty);
+      if (mount.readonly && (!isSticky(mode) || hasFiles)) return;
       const place = { mode, state: NEW, home: placeOf(node) };
       volumeRecords.create(tx, this.#env.newId(), newRecord(row, binding, place, nowMs));
       return;
@@ -168,6 +186,13 @@ const defaultModeOf = ({ mount }: Binding, node: Node): VolumeMode =>
   isEngineNode(node) && declaringStackOf(mount) === undefined
     ? VolumeMode.LOOSE
     : VolumeMode.FOLLOW;
+
+/** Whether the volume is empty everywhere, and the service's own tasks may have created it. Readers are not tied to such nodes. */
+function hasMadeEmpty(view: View, row: TaskRow, holders: readonly VolumeHolder[]): boolean {
+  if (holders.some(({ isEmpty }) => !isEmpty)) return false;
+  const rows = view.tasks.byService(row.serviceId);
+  return holders.every((each) => rows.some((own) => isSameMachine(view, each.nodeId, own.nodeId)));
+}
 
 /** The node on which an earlier task of the slot last wrote to the volume. */
 function lastNodeOf(view: View, row: TaskRow, name: string): Node | undefined {

@@ -6,8 +6,6 @@ import { staysOnWatchedHost, watchedPathOf } from '../../../../shared/model/data
 import { BIND_LABEL } from '../../../../shared/model/data/node-data.ts';
 import { isAvailable, isOnlyDrained } from '../../../../shared/model/nodes/node-status.ts';
 import type { Node } from '../../../../shared/wire/gen/objects.ts';
-import { NodeSpecAvailability } from '../../../../shared/wire/gen/specs.ts';
-import { NodeStatusState } from '../../../../shared/wire/gen/types.ts';
 import type { Transaction } from '../../../cluster/store/transaction.ts';
 import type { TaskRow, View } from '../../../cluster/store/view.ts';
 import { bindingsOf, claimantOf } from '../../../workloads/volumes/bindings.ts';
@@ -23,9 +21,10 @@ import {
 } from '../../../workloads/volumes/node-data/binds.ts';
 import { staysWithBinds } from '../../../workloads/volumes/node-data/stored.ts';
 import { placeOf } from '../../../workloads/volumes/stored.ts';
-import { gatheringText, type Pin, pinOf } from './pin.ts';
+import { gatheringText, type Pin, pinOf, whyNotOn } from './pin.ts';
 import { CAUSE_WORDS } from '../../../../shared/model/tasks/task-cause.ts';
 import { volumeHolderIn } from './anonymous.ts';
+import { withHolders } from './holder-pin.ts';
 import { withFileTies } from './file-pin.ts';
 
 /** The nodes that have a task's data; undefined if it has none yet. */
@@ -36,7 +35,7 @@ export function homesOf(view: View, claimant: Claimant): readonly string[] | und
 
 /** The pin of the named volumes, narrowed to the host that has the directories and the changed files. */
 export const dataPinOf = (view: View, claimant: Claimant): Pin =>
-  [withDirectories, withFileTies, withWatchedHost].reduce(
+  [withDirectories, withFileTies, withHolders, withWatchedHost].reduce(
     (pin, rule) => rule(view, claimant, pin),
     pinOf(view, claimant),
   );
@@ -53,7 +52,7 @@ function withDirectories(view: View, claimant: Claimant, ofVolumes: Pin): Pin {
     (isAvailable(node) || (ofVolumes.outlastsDrain === true && isOnlyDrained(node))) &&
     matches(node);
   if (!nodes.some(takesTask)) {
-    const why = whyNot(view.nodes.get(tie.home.nodeId), matches);
+    const why = whyNotOn(view.nodes.get(tie.home.nodeId), matches);
     return nowhere(`${lead} ${why}. ${waysOut(tie)}`);
   }
   const apart = others.find(({ home }) => !isSameMachine(view, tie.home.nodeId, home.nodeId));
@@ -93,26 +92,13 @@ function withWatchedHost(view: View, claimant: Claimant, ofData: Pin): Pin {
   const lead = `${CAUSE_WORDS.directory}${watchedPathOf(service.spec)} of the host that it watches, node ${placeOf(node).hostname}`;
   if (nodes.some(isAvailable))
     return { ...ofData, homes: nodes.map(({ id }) => id).toSorted(), lead };
-  const problem = `${lead} ${whyNot(node, matches)}. To watch another node, constrain the service to it`;
+  const problem = `${lead} ${whyNotOn(node, matches)}. To watch another node, constrain the service to it`;
   return { ...ofData, homes: [], lead, problem };
 }
 
 const waysOut = ({ path }: Tie): string =>
   `To use another node, copy or create the directory there and run: skein volume adopt ${path} NODE. ` +
   `If it holds no data to keep, set the service label ${BIND_LABEL}=unpinned`;
-
-function whyNot(node: Node | undefined, matches: (node: Node) => boolean): string {
-  if (node === undefined) return '(removed from the cluster)';
-  if (!matches(node)) return '(excluded by the constraints)';
-  const { availability } = node.spec;
-  if (availability !== NodeSpecAvailability.ACTIVE) {
-    const state = availability === NodeSpecAvailability.DRAIN ? 'drained' : 'paused';
-    return `(${state}). The task starts when the node is active again`;
-  }
-  const { state, message } = node.status;
-  const what = state === NodeStatusState.DOWN ? 'down' : 'not ready';
-  return `(${message === '' ? what : `${what}: ${message}`}). The task starts when the node is back`;
-}
 
 /** Gives the task's directories a tentative home, in the transaction that assigns it (BIND23). */
 export function claimDirectories(tx: Transaction, row: TaskRow, node: Node, env: Env): void {

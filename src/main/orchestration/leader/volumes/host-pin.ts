@@ -9,6 +9,7 @@ import type { Node, Service } from '../../../../shared/wire/gen/objects.ts';
 import { NodeSpecAvailability, type TaskSpec } from '../../../../shared/wire/gen/specs.ts';
 import { RestartPolicyRestartCondition, TaskState } from '../../../../shared/wire/gen/types.ts';
 import type { TaskRow, View } from '../../../cluster/store/view.ts';
+import { volumeLackedBy } from '../../../workloads/volumes/holders.ts';
 import { hostGroupOf } from '../../../workloads/volumes/host-groups.ts';
 import { nodesOfMachine } from '../../../workloads/volumes/machines.ts';
 import { hasEnded, isLost, isWanted } from '../services/core/tasks.ts';
@@ -55,8 +56,14 @@ function pinOfData(view: View, service: Service, members: readonly Service[]): P
     joinsOf(containerLabelsOf(spec.task)).some(
       (join) => join.service === service.spec.annotations.name,
     );
+  // The group stays with a task that an older version has started without its volume.
+  const runsElsewhere = (member: Service): boolean =>
+    placedTasksOf(view, member).some(
+      ({ nodeId }) => volumeLackedBy(view, claimantOfSlot(member, 1), nodeId) !== undefined,
+    );
   return [...members.filter(joins), ...members]
     .values()
+    .filter((member) => !runsElsewhere(member))
     .map((member) => dataPinOf(view, claimantOfSlot(member, 1)))
     .find(({ homes }) => homes !== undefined);
 }

@@ -206,6 +206,20 @@ function recoveryAdvice(view: View, record: VolumeRecord, isApart = false): stri
   );
 }
 
+/** Why a node with data that has no record cannot take a task. */
+export function whyNotOn(node: Node | undefined, matches: (node: Node) => boolean): string {
+  if (node === undefined) return '(removed from the cluster)';
+  if (!matches(node)) return '(excluded by the constraints)';
+  const { availability } = node.spec;
+  if (availability !== NodeSpecAvailability.ACTIVE) {
+    const state = availability === NodeSpecAvailability.DRAIN ? 'drained' : 'paused';
+    return `(${state}). The task starts when the node is active again`;
+  }
+  const { state, message } = node.status;
+  const what = state === NodeStatusState.DOWN ? 'down' : 'not ready';
+  return `(${message === '' ? what : `${what}: ${message}`}). The task starts when the node is back`;
+}
+
 function whyNot(view: View, record: Homed, matches: (node: Node) => boolean): string {
   const { name, home } = record;
   const node = view.nodes.get(home.nodeId);

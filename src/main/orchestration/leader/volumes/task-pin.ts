@@ -6,6 +6,7 @@ import { claimantOf } from '../../../workloads/volumes/bindings.ts';
 import { preferredNodeOf } from './anonymous.ts';
 import { dataPinOf } from './data-pin.ts';
 import { groupPinOf } from './group-pin.ts';
+import { waitForReports } from './holder-pin.ts';
 import { hostPinOf, joinPinOf } from './host-pin.ts';
 import { narrow, NO_PIN, type Pin } from './pin.ts';
 import { mayRun } from './stopping-writers.ts';
@@ -37,6 +38,7 @@ const ifUndecided =
 /** In order of precedence. The first rule that lets the task run nowhere is the last to be asked. */
 const RULES: readonly Rule[] = [
   ({ view, row }) => dataPinOf(view, claimantOf(row)),
+  ({ view, row, inventory }) => inventory && waitForReports(view, inventory, claimantOf(row)),
   withoutNewReplicaLimit,
   withJoinedService,
   ifUndecided(({ view, row }) => {

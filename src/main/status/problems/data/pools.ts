@@ -54,8 +54,8 @@ export function poolFindings(node: PoolOfNode, wasLow: boolean): readonly Findin
     const more = others.length === 0 ? '' : ` and ${others.length} more`;
     findings.push({
       code: 'pool-orphans',
-      reason: `its pool still has the data of volumes that were removed from Docker by hand: ${printable(first)}${more}; copy what you need, and delete it`,
-      command: skeinCommand('node', 'pool', 'prune', hostname),
+      reason: `its pool still has the data of volumes that were removed from Docker by hand: ${printable(first)}${more}; copy what you need, and then delete it with "${skeinCommand('node', 'pool', 'prune', hostname)}"`,
+      command,
     });
   }
   return findings.filter((finding) => finding !== undefined);

@@ -1,6 +1,7 @@
 /** A volume does not move away from a directory or a state file that its tasks stay with (BIND6, BIND15). */
 import { claimantOfSlot } from '../../../../shared/model/data/data.ts';
 import type { View } from '../../../cluster/store/view.ts';
+import { volumeLackedBy } from '../holders.ts';
 import { isSameMachine } from '../machines.ts';
 import { slotsMovingWith, type Volume } from './groups.ts';
 import { hostnameOf, tiesOf } from '../node-data/binds.ts';
@@ -37,7 +38,7 @@ export function whyTiedDown(view: View, volumes: readonly Volume[]): string | un
   );
 }
 
-/** Why these volumes' tasks could not run on this node; undefined if no directory is elsewhere. */
+/** Why these volumes' tasks could not run on this node; undefined if no data that cannot move is elsewhere. */
 export function whyTiedElsewhere(
   view: View,
   volumes: readonly Volume[],
@@ -46,5 +47,10 @@ export function whyTiedElsewhere(
   const tie = tiesOfVolumes(view, volumes).find(
     ({ home }) => !isSameMachine(view, home.nodeId, nodeId),
   );
-  return tie && `lacks directory ${tie.path}, which is on node ${hostnameOf(view, tie.home)}`;
+  if (tie !== undefined)
+    return `lacks directory ${tie.path}, which is on node ${hostnameOf(view, tie.home)}`;
+  const [lacked] = slotsMovingWith(view, volumes).flatMap(
+    ({ service, slot }) => volumeLackedBy(view, claimantOfSlot(service, slot), nodeId) ?? [],
+  );
+  return lacked && `lacks volume ${lacked.name}, which does not move`;
 }

@@ -19,6 +19,8 @@ import {
 } from '../../../../shared/wire/gen/volume_records.ts';
 import type { View } from '../../../cluster/store/view.ts';
 import { bindingsOf } from '../bindings.ts';
+import { volumeLackedBy } from '../holders.ts';
+import { placedTasks } from '../mounts.ts';
 import { isSameMachine, nodesOfMachine } from '../machines.ts';
 import { tiesOf } from '../node-data/binds.ts';
 import { slotsOf, type Volume } from './groups.ts';
@@ -61,7 +63,13 @@ export function apartFrom(view: View, volume: Volume): readonly Node[] {
     const staying = records
       .map(({ value }) => value)
       .filter(({ mode, state }) => isSticky(mode) && state === VolumeRecordState.BOUND);
-    return [...staying, ...tiesOf(view, task)].flatMap(({ home }) => home?.nodeId ?? []);
+    const homeId = volume.value.home?.nodeId ?? '';
+    // A task that an older version has started without such a volume keeps running.
+    const isPlaced = placedTasks(view, [name], volume.value.name).length > 0;
+    const lacked = isPlaced ? undefined : volumeLackedBy(view, task, homeId);
+    return [...staying, ...tiesOf(view, task), { home: lacked?.holders[0] }].flatMap(
+      ({ home }) => home?.nodeId ?? [],
+    );
   });
   return [...new Set(homes)]
     .filter((id) => !isSameMachine(view, id, volume.value.home?.nodeId ?? ''))

@@ -121,7 +121,9 @@ export class VolumeKeeper {
       // A move or a failover creates an empty volume, and fills it a moment later.
       const isKnown = this.#sizes.has(name) && this.#sizes.get(name) !== 0;
       if (isMeasured && !isKnown) this.#sizes.set(name, await measure(path));
-      const bytes = (isMeasured ? this.#sizes.get(name) : undefined) ?? -1;
+      // Of any other volume, placement only needs to know whether it is an empty namesake.
+      const isEmpty = withSizes && !isMeasured && isLocal && (await measure(path, 0)) === 0;
+      const bytes = isEmpty ? 0 : ((isMeasured ? this.#sizes.get(name) : undefined) ?? -1);
       listed.push({
         name,
         isLocal,

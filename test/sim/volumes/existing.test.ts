@@ -1,0 +1,231 @@
+/** Volumes that nodes have before any record knows them, under a real leader that gets the nodes' reports. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { silentLog } from '../../../src/main/log.ts';
+import { planRun } from '../../../src/main/orchestration/leader/runs/spec.ts';
+import { listVolumes } from '../../../src/main/workloads/volumes/listing.ts';
+import { serviceMounts } from '../../../src/main/workloads/volumes/mounts.ts';
+import { NodeVolumes } from '../../../src/main/workloads/volumes/node-volumes.ts';
+import { setMode } from '../../../src/main/workloads/volumes/operations.ts';
+import { splitOf } from '../../../src/main/workloads/volumes/split.ts';
+import { updatePolicy, volumeRecords } from '../../../src/main/workloads/volumes/stored.ts';
+import { MOUNTS_PLUGIN } from '../../../src/shared/model/data/mount-labels.ts';
+import { CreateRunRequest } from '../../../src/shared/wire/gen/runs.ts';
+import { NodeSpecAvailability } from '../../../src/shared/wire/gen/specs.ts';
+import { MountType } from '../../../src/shared/wire/gen/types.ts';
+import { VolumeMode } from '../../../src/shared/wire/gen/volume_records.ts';
+import { ReportVolumesRequest } from '../../../src/shared/wire/gen/volumes.ts';
+import { type Options, specOf } from './cluster.ts';
+import { MovingCluster } from './moving-cluster.ts';
+
+const { ACTIVE, DRAIN } = NodeSpecAvailability;
+const FILES = 'files';
+const SHARE = 'share';
+const READER = { readonly: true } as const;
+
+/** Three nodes. A volume with the data `SHARE` has driver options, and one that an engine has created is empty. */
+class Lab extends MovingCluster {
+  readonly nodes = new NodeVolumes(this.stage.leader().store, this.env, silentLog);
+  /** The nodes whose reports do not arrive. */
+  readonly silent = new Set<string>();
+
+  /** @param data what the volume `data` holds, by node */
+  static async with(data: Readonly<Record<string, string>>, silent: string[] = []): Promise<Lab> {
+    const lab = new Lab(1n, 3);
+    lab.stage.leader().inventory = lab.nodes;
+    lab.onStart = () => undefined;
+    for (const engine of lab.engines) {
+      engine.plugins = [{ type: MOUNTS_PLUGIN, name: 'paths' }];
+      if (engine.id in data) engine.volumes.set('data', data[engine.id]!);
+    }
+    for (const id of silent) lab.silent.add(id);
+    await lab.open();
+    lab.nodes.start();
+    for (const runner of lab.runners.values()) runner.start();
+    lab.#report();
+    // Placement avoids the busiest node, unless data leads there.
+    for (const id of Object.keys(data))
+      await lab.start(`busy-${id}`, { mounts: [], replicas: 4, constraints: [`node.id==${id}`] });
+    return lab;
+  }
+
+  async start(name: string, options: Options = {}): Promise<string[]> {
+    await this.deploy(name, options);
+    await this.pass(20);
+    return this.where(name);
+  }
+
+  /** Runs a command of a service that is not deployed. */
+  async run(options: Options): Promise<string[]> {
+    const request = CreateRunRequest.create({ spec: specOf('tool', options) });
+    const { spec } = this.stage.store.view((view) => planRun(view, request, this.env.newId()));
+    await this.during(this.stage.leader().control.ask('operator', 'CreateService', { spec }));
+    await this.pass(10);
+    return this.where(spec.annotations.name);
+  }
+
+  async elect(): Promise<void> {
+    this.nodes.stop();
+    this.stage.begin();
+    this.nodes.start();
+    await this.untilLed();
+  }
+
+  splitProblem(): string {
+    return this.stage.store.view((view) => {
+      const volume = listVolumes(view, () => undefined).find(({ name }) => name === 'data')!;
+      const mounts = serviceMounts(view).get('data') ?? [];
+      return splitOf(view, volume, mounts, this.nodes.named('data'))?.problem ?? '';
+    });
+  }
+
+  #report(): void {
+    this.world.after(1000, () => this.#report());
+    for (const { id, volumes: all, isCutOff } of this.engines) {
+      if (isCutOff || this.silent.has(id)) continue;
+      const volumes = Array.from(all, ([name, data]) => ({
+        name,
+        isLocal: data !== SHARE,
+        size: data.includes('#') ? { bytes: 0 } : undefined,
+      }));
+      this.nodes.report(id, ReportVolumesRequest.create({ volumes })).catch(this.world.fail);
+    }
+  }
+}
+
+const USERS: Readonly<Record<string, Options>> = {
+  'a reader': READER,
+  'three readers': { ...READER, replicas: 3 },
+  'a reading job': { ...READER, isJob: true },
+  'a writer': {},
+};
+
+for (const [user, options] of Object.entries(USERS)) {
+  for (const data of [FILES, SHARE]) {
+    test(`[VOL5] [VOL13] the node that has the volume gets ${user}: ${data}`, async () => {
+      const lab = await Lab.with({ n2: data });
+      assert.deepEqual(new Set(await lab.start('db', options)), new Set(['n2']));
+      assert.equal(lab.records()[0]?.mode, data === FILES ? VolumeMode.FOLLOW : undefined);
+    });
+  }
+}
+
+test("[VOL5] a drain moves a readers' volume, and a later writer joins them", async () => {
+  const lab = await Lab.with({ n2: FILES });
+  await lab.start('db', { ...READER, replicas: 2 });
+  await lab.setNode('n2', { availability: DRAIN });
+  await lab.until('they have moved', () => /^(n[13]),\1$/.test(lab.where().join()));
+  const { id, volumes } = lab.home().engine;
+  assert.deepEqual([volumes.get('data'), await lab.start('writer')], [FILES, [id]]);
+});
+
+test('[VOL5] a reader waits for a holder that is down', async () => {
+  const lab = await Lab.with({ n2: FILES });
+  lab.runner('n2').engine.isCutOff = true;
+  await lab.pass(120);
+  assert.deepEqual(await lab.start('db', READER), []);
+  assert.match(lab.errorOf(), /volume data, which is on node n2 \(down/);
+});
+
+test('[VOL15] readers are not tied to the empty volumes that they have created', async () => {
+  const lab = await Lab.with({});
+  await lab.start('db', { ...READER, replicas: 2 });
+  assert.deepEqual(await lab.start('db', { ...READER, replicas: 3 }), ['n1', 'n2', 'n3']);
+});
+
+test('[VOL14] tasks stay on the nodes that have a plain volume, and readers use them all', async () => {
+  const lab = await Lab.with({ n2: FILES, n3: FILES });
+  assert.deepEqual(await lab.start('db', { ...READER, replicas: 2 }), ['n2', 'n3']);
+  await lab.setNode('n2', { availability: DRAIN });
+  await lab.pass(30);
+  assert.deepEqual([lab.where(), await lab.start('writer')], [['n3', 'n3'], ['n3']]);
+});
+
+test('[VOL13] a task waits for a drained or lost node with options, also under a leader that has no report of it', async () => {
+  const lab = await Lab.with({ n2: SHARE });
+  await lab.start('db');
+  await lab.setNode('n2', { availability: DRAIN });
+  await lab.pass(30);
+  assert.match(lab.errorOf(), /volume data, which is on node n2 \(drained\)/);
+  await lab.setNode('n2', { availability: ACTIVE });
+  await lab.pass(30);
+  assert.deepEqual(lab.where(), ['n2']);
+  lab.runner('n2').engine.isCutOff = true;
+  await lab.elect();
+  await lab.pass(180);
+  assert.match(lab.errorOf(), /volume data, which is on node n2 \(down/);
+  await assert.rejects(lab.run({}), /node n2 \(down/);
+  lab.runner('n3').engine.volumes.set('data', SHARE);
+  await lab.until('it runs on the new holder', () => lab.where().includes('n3'));
+});
+
+test('[VOL13] a chosen mode, global mode and the constraints of a new service keep their rules', async () => {
+  const lab = await Lab.with({ n2: SHARE });
+  await lab.start('db');
+  assert.deepEqual(await lab.start('agent', { replicas: 'global' }), ['n1', 'n2', 'n3']);
+  assert.deepEqual(await lab.start('apart', { constraints: ['node.id==n1'] }), ['n1']);
+  assert.equal(lab.splitProblem(), '');
+  assert.deepEqual(await lab.start('db', { constraints: ['node.id!=n2'] }), ['n2']);
+  assert.match(lab.errorOf(), /node n2 \(excluded by the constraints\)/);
+  await lab.write((tx) => void setMode(tx, 'data', VolumeMode.PER_NODE, lab.env.newId));
+  assert.equal(new Set(await lab.start('db', { replicas: 3 })).size, 3);
+});
+
+test("[VOL13] the task's other volume comes to the node with options, and does not leave it", async () => {
+  const lab = await Lab.with({ n2: SHARE });
+  const serviceLabels = { 'com.skein.data': 'shared' };
+  assert.notDeepEqual(await lab.start('worker', { volume: 'up', serviceLabels }), ['n2']);
+  await lab.deploy('db', { also: 'up', serviceLabels });
+  await lab.until('both run on n2', () => [lab.where(), lab.where('worker')].join() === 'n2,n2');
+  await lab.setNode('n2', { availability: DRAIN });
+  await lab.pass(300);
+  assert.equal(lab.home('up').engine.id, 'n2');
+});
+
+test('[VOL15] [SPLIT6] an upgrade moves no task from a namesake, and the next task finds the volume', async () => {
+  for (const [data, options] of [
+    [FILES, READER],
+    [SHARE, READER],
+    [SHARE, {}],
+  ] as const) {
+    // An inventory without reports places tasks as version 0.6 did.
+    const lab = await Lab.with({ n2: data });
+    lab.stage.leader().inventory = undefined;
+    for (const { id } of lab.engines) lab.silent.add(id);
+    await lab.elect();
+    await lab.pass(30);
+    const mark = { mode: VolumeMode.PER_NODE };
+    if (data === SHARE) await lab.write((tx) => updatePolicy(tx, 'data', mark, lab.env.newId));
+    assert.notDeepEqual(await lab.start('db', options), ['n2']);
+    // Version 0.6 gave no record to the reader of a reported volume.
+    for (const { id } of lab.records()) await lab.write((tx) => volumeRecords.remove(tx, id));
+    const [task] = lab.wanted('db');
+    lab.stage.leader().inventory = lab.nodes;
+    lab.silent.clear();
+    await lab.elect();
+    await lab.pass(120);
+    assert.deepEqual([lab.wanted('db')[0]?.id, lab.where()], [task?.id, [task?.nodeId]]);
+    assert.match(lab.splitProblem(), data === SHARE ? /with driver options on n2/ : /^$/);
+    assert.deepEqual(await lab.start('db', { ...options, image: 'next' }), ['n2']);
+    assert.equal(lab.splitProblem(), '');
+  }
+});
+
+test('[VOL16] a task with a volume that has no record waits until each node has reported', async () => {
+  const lab = await Lab.with({ n2: FILES }, ['n2']);
+  assert.deepEqual(await lab.start('db', READER), []);
+  assert.match(lab.errorOf(), /node n2 may have it, and has yet to list its volumes/);
+  const mounts = [{ type: MountType.TMPFS, target: '/tmp' }];
+  assert.equal((await lab.start('web', { mounts })).length, 1);
+  lab.silent.clear();
+  await lab.pass(10);
+  assert.deepEqual(lab.where(), ['n2']);
+});
+
+test('[RUN2] a run of a service that is not deployed finds a reader, a record and a reported volume', async () => {
+  for (const data of [FILES, SHARE])
+    assert.deepEqual(await (await Lab.with({ n2: data })).run({}), ['n2']);
+  const lab = await Lab.with({});
+  const reader = await lab.start('db', READER);
+  assert.deepEqual([await lab.run({}), await lab.run(READER)], [reader, reader]);
+});
