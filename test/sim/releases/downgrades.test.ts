@@ -125,6 +125,15 @@ test('[CHG40] a rollback over an upgrade is dangerous under another name too', a
   assert.equal((await downgraded(shop, 'shop_store'))[0], 'shop_db');
 });
 
+test('a plan that adds only the failure action shows no change of the order', async () => {
+  const shop = await Shop.open();
+  const desired = stackWith({ web: { ...web('2'), ...ROLLS_BACK } });
+  const { changes } = await shop.nodes.during(planDeploy(shop.connect(), desired));
+  const text = changes.flatMap(({ details = [] }) => details).join();
+  assert.match(text, /failureAction: nothing -> rollback.*starts first/);
+  assert.doesNotMatch(text, /stop-first/);
+});
+
 /** The route is on an nginx that never changes. The application migrates in every release. */
 const behindNginx = (tag: string, dbTag: string, ofNginx: object, ofApp: object): object => ({
   nginx: { ...web('1'), image: 'nginx:1', depends_on: ['app'], ...ofNginx },

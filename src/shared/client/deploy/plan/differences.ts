@@ -8,6 +8,7 @@ import {
   ONE_HOST_LABEL,
 } from '../../../model/data/data-groups.ts';
 import { SKIPPED_JOBS_LABEL } from '../../../model/services/releases.ts';
+import { hasImpliedOrder } from '../../../model/services/routed-updates.ts';
 import { containerOf, withContainer } from '../../../spec/edit.ts';
 import { secretPrefixOf, stackOf } from '../../../stack/labels.ts';
 import { ServiceSpec } from '../../../wire/gen/specs.ts';
@@ -71,8 +72,11 @@ export function differencesOf(
   // A spec of an older version does not show its `expose`, which is no difference.
   const old = splitSentFiles(withStoredFileLabels(before, after));
   const now = splitSentFiles(withStoredFileLabels(after, before));
+  // A first update config stores an order that its author has not chosen, and that does not apply.
+  const hidesOrder = before.update === undefined && hasImpliedOrder(after);
+  const lines = [...new Set(differences('', old.rest, now.rest, !showsValues))];
   return [
-    ...new Set(differences('', old.rest, now.rest, !showsValues)),
+    ...lines.filter((line) => !(hidesOrder && line.startsWith('update.order: '))),
     ...(deepEqual(old.sent, now.sent) ? [] : ['sent files: changed']),
   ];
 }
