@@ -37,6 +37,7 @@ import { alone } from '../leader/alone.ts';
 import { VolumeCluster } from '../volumes/cluster.ts';
 import { EPOCH_MS, World } from '../world.ts';
 import { wayBack } from '../../../src/main/workloads/volumes/way-back.ts';
+import { reportsOf } from '../../../src/main/workloads/volumes/locate.ts';
 
 const STACK = 'shop';
 const ROUTE = { 'x-skein': { routes: [{ host: 'shop.test', port: 80, tls: 'off' }] } };
@@ -95,7 +96,12 @@ export class Shop {
       if (imageOf(container.task).includes('crash') || this.broken.has(imageOf(container.task)))
         world.after(300, () => engine.crash(container));
     };
-    const context = { store: stage.store, env: world.env(stage.nowMs), hasImage: () => true };
+    const context = {
+      store: stage.store,
+      env: world.env(stage.nowMs),
+      hasImage: () => true,
+      reportsOf,
+    };
     this.#context = context;
     const managers = [ManagerFeatures.create({ leader: true, features: FEATURE_NAMES })];
     this.#services = [

@@ -37,6 +37,7 @@ import { openMemoryStore } from '../../cluster/store/testing/memory-log.ts';
 import { effectOf } from './conditions/effects.ts';
 import { RouteErrors } from './route-errors.ts';
 import { putSentProblem } from './testing/sent.ts';
+import { reportsOf } from '../../workloads/volumes/locate.ts';
 
 /** In place of a status: no response comes, and the client leaves after ten seconds. */
 const HANGS = 0;
@@ -187,7 +188,7 @@ async function setUp() {
     },
     /** Returns the outcomes of the earlier releases, the newest first. */
     beginRelease: async () => {
-      const context = { store, env, hasImage: () => false };
+      const context = { store, env, hasImage: () => false, reportsOf };
       const request = { stack: 'shop', lockId: 'lock', action: 'deploy', changed: ['web'] };
       await lock(context, LockStackRequest.create(request));
       await begin(context, BeginReleaseRequest.create(request));

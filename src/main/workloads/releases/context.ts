@@ -3,6 +3,7 @@ import type { Env } from '../../../shared/kit/env.ts';
 import type { Store } from '../../cluster/store/transaction.ts';
 import type { View } from '../../cluster/store/view.ts';
 import type { StackLockHolder } from '../../../shared/wire/gen/releases.ts';
+import type { Reports } from '../../../shared/model/services/databases.ts';
 
 export type ReleasesContext = {
   readonly store: Store;
@@ -12,5 +13,6 @@ export type ReleasesContext = {
   readonly restoreHolding?: (view: View, stack: string) => StackLockHolder | undefined;
   /** When each stack's last deploy failed (RLS94). Only in memory. */
   readonly failedDeploys?: Map<string, number>;
+  readonly reportsOf: (view: View) => Reports;
   readonly hasImage: (view: View, digest: string) => boolean;
 };

@@ -19,6 +19,7 @@ import {
 } from '../../../shared/wire/gen/volume_records.ts';
 import { volumeRecords } from '../volumes/stored.ts';
 import { restoreHolding } from '../volumes/restore-hold.ts';
+import { reportsOf } from '../volumes/locate.ts';
 
 function setUp() {
   const time = { ms: 1e12 };
@@ -27,6 +28,7 @@ function setUp() {
     store,
     env: { ...realEnv, nowMs: () => time.ms },
     hasImage: () => false,
+    reportsOf,
     restoreHolding,
     failedDeploys: new Map<string, number>(),
   };

@@ -17,12 +17,13 @@ import { isSent } from './budget.ts';
 import { lock, unlock } from './locks.ts';
 import { getRoom, makeRoom } from './room.ts';
 import { begin, get, list, update } from './service.ts';
+import { reportsOf } from '../volumes/locate.ts';
 
 const BUDGET = 6400;
 
 async function setUp() {
   const { store } = openMemoryStore(realEnv);
-  const context = { store, env: realEnv, hasImage: () => true };
+  const context = { store, env: realEnv, hasImage: () => true, reportsOf };
   const addNode = (id: string, role: NodeRole, memoryBytes: number, limit?: number) => {
     const labels = limit === undefined ? {} : { [LABELS.memoryLimit.key]: String(limit) };
     const description = { resources: { memoryBytes }, engine: { labels } };

@@ -17,6 +17,7 @@ import { withNextRun } from '../../../workloads/releases/jobs.ts';
 import { lock } from '../../../workloads/releases/locks.ts';
 import { begin, update } from '../../../workloads/releases/service.ts';
 import { Fleet } from './testing/fleet.ts';
+import { reportsOf } from '../../../workloads/volumes/locate.ts';
 
 const stack = 'shop';
 const labels = { 'com.docker.stack.namespace': stack };
@@ -35,7 +36,7 @@ const KINDS = { job: JOB, 'service that runs once': { ...JOB, ...replicas(1n) } 
 
 /** A client's calls for a release that runs the job. */
 function clientOf(fleet: Fleet, lockId = 'a') {
-  const context = { store: fleet.store, env: fleet.env, hasImage: () => true };
+  const context = { store: fleet.store, env: fleet.env, hasImage: () => true, reportsOf };
   const done = async <T>(call: Promise<T>): Promise<T> => {
     await fleet.pass(200);
     return call;
