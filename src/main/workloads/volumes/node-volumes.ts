@@ -295,7 +295,9 @@ export class NodeVolumes implements VolumeInventory {
     const report = this.#reports.get(nodeId);
     if (report === undefined || this.#store.head((view) => removedData.all(view)).length === 0)
       return;
-    await this.#store.update((tx) => reviewRemovedData(tx, nodeId, report, this.#env.newId));
+    await this.#store.update((tx) =>
+      reviewRemovedData(tx, nodeId, report.volumes, this.#env.newId),
+    );
   }
 
   async #believe(nodeId: string): Promise<void> {

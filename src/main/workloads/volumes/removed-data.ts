@@ -5,7 +5,7 @@ import type { ReportedVolume } from '../../../shared/wire/gen/volumes.ts';
 import { RecordKind, type Stored } from '../../cluster/store/record-kind.ts';
 import type { Transaction } from '../../cluster/store/transaction.ts';
 import type { View } from '../../cluster/store/view.ts';
-import { isSameMachine } from './machines.ts';
+import { isSameMachine, nodesOfMachine } from './machines.ts';
 import { volumeRecords } from './stored.ts';
 
 export const removedData = new RecordKind('removed-volume', RemovedVolumeData, ({ name }) => name);
@@ -20,7 +20,7 @@ const isHome = (view: View, nodeId: string, name: string): boolean =>
     .find(view, name)
     .some(({ value }) => isSameMachine(view, nodeId, value.home?.nodeId ?? ''));
 
-/** Call it when a record is removed. @param lacks whether a node is known to have no volume of this name */
+/** Call it when a record is removed. @param lacks whether a node is connected, and its report has no volume of this name */
 export function noteRemovedData(
   tx: Transaction,
   { id: recordId, value: { name, home, formerHomes, setAside } }: Stored<VolumeRecord>,
@@ -33,7 +33,8 @@ export function noteRemovedData(
     const node = tx.nodes.get(nodeId);
     // A node that never reports could not end the entry. The host of a removed home may join again.
     const mayReport = node === undefined ? nodeId === home?.nodeId : reportsVolumes(node);
-    if (mayReport && !lacks(nodeId) && !isHome(tx, nodeId, name))
+    const isDeleted = nodesOfMachine(tx, nodeId).some(({ id }) => lacks(id));
+    if (mayReport && !isDeleted && !isHome(tx, nodeId, name))
       removedData.create(tx, newId(), { name, nodeId, recordId });
   }
 }
@@ -42,17 +43,13 @@ export function noteRemovedData(
 export function reviewRemovedData(
   tx: Transaction,
   nodeId: string,
-  {
-    volumes,
-    isComplete,
-  }: { readonly volumes: ReadonlyMap<string, ReportedVolume>; readonly isComplete: boolean },
+  volumes: ReadonlyMap<string, ReportedVolume>,
   newId: () => string,
 ): void {
   for (const { id, value } of removedData.all(tx)) {
     const volume = volumes.get(value.name);
     if (isSameMachine(tx, value.nodeId, nodeId)) {
-      if (volume === undefined ? isComplete : isHome(tx, nodeId, value.name))
-        removedData.remove(tx, id);
+      if (volume === undefined || isHome(tx, nodeId, value.name)) removedData.remove(tx, id);
     } else if (volume?.recordId === value.recordId) {
       if (!hasRemovedData(tx, nodeId, value.name))
         removedData.create(tx, newId(), { ...value, nodeId });
