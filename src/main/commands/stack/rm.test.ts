@@ -39,15 +39,16 @@ const DOCKER = { type: RUNTIME_PLUGIN, name: 'docker' };
 
 type Mounted = { own?: string[]; external?: string[]; sent?: string[]; image?: string };
 
+const mountsOf = (sources: string[], labels: Record<string, string>) =>
+  sources.map((source) => ({
+    type: MountType.VOLUME,
+    source,
+    target: `/${source}`,
+    volumeOptions: { labels },
+  }));
+
 function specOf(name: string, stack: string, mounted: Mounted): ServiceSpec {
   const { own = [], external = [], sent = [], image = 'web' } = mounted;
-  const mountsOf = (sources: string[], labels: Record<string, string>) =>
-    sources.map((source) => ({
-      type: MountType.VOLUME,
-      source,
-      target: `/${source}`,
-      volumeOptions: { labels },
-    }));
   const mounts = [
     ...mountsOf(own, labelsOf(stack)),
     ...mountsOf(external, {}),

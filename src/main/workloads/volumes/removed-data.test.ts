@@ -95,3 +95,15 @@ test('[VAPI76] the data stays removed when its host joins as a new node', async 
   await report('again', true);
   await untilRefused(await place());
 });
+
+test('[VAPI76] a service that mounts a deleted volume again gets a new one', async (t) => {
+  const { cluster, service, report, place } = await openLab(t);
+  await report('old', false);
+  const [status, desiredState] = [{ state: TaskState.COMPLETE }, TaskState.SHUTDOWN];
+  await cluster.tasks(service, 1, { nodeId: 'old', status, desiredState });
+  const spec = { runtime: { case: 'container', value: {} } } as const;
+  await cluster.tasks(service, 1, { nodeId: 'old', status, desiredState, spec });
+  await cluster.assigned([await place()]);
+  const [record] = cluster.store.view((view) => volumeRecords.all(view));
+  assert.equal(record?.value.state, VolumeRecordState.NEW);
+});

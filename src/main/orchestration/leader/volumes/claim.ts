@@ -194,10 +194,9 @@ function hasMadeEmpty(view: View, row: TaskRow, holders: readonly VolumeHolder[]
   return holders.every((each) => rows.some((own) => isSameMachine(view, each.nodeId, own.nodeId)));
 }
 
-/** The node on which an earlier task of the slot last wrote to the volume. */
+/** The node of the slot's last task, if that wrote to the volume. Since an earlier task, the volume may have been removed. */
 function lastNodeOf(view: View, row: TaskRow, name: string): Node | undefined {
-  const last = newestFirst(view.tasks.bySlot(row.serviceId, row.slot)).find(
-    (other) => hasStarted(other) && writtenNamesOf(view, other).includes(name),
-  );
-  return last && !hasRemovedData(view, last.nodeId, name) ? view.nodes.get(last.nodeId) : undefined;
+  const last = newestFirst(view.tasks.bySlot(row.serviceId, row.slot)).find(hasStarted);
+  if (last === undefined || !writtenNamesOf(view, last).includes(name)) return undefined;
+  return hasRemovedData(view, last.nodeId, name) ? undefined : view.nodes.get(last.nodeId);
 }
