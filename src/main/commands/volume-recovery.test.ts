@@ -169,7 +169,13 @@ describe('commands for recovery', () => {
     const outcome = { kind: VolumeOperationKind.RESTORE, at };
     await addRecords(socket, {
       data: { ...lost, outcome },
-      reverted: { ...lost, setAside: [{ reason: SetAsideDataReason.REVERT, at }] },
+      reverted: { ...lost, setAside: [{ reason: SetAsideDataReason.REVERT, at, epoch: 1 }] },
+      after: {
+        home: DOWN,
+        epoch: 3,
+        setAside: [{ reason: SetAsideDataReason.REVERT, at, epoch: 1 }],
+        standbys: [{ ...copy, epoch: 2 }],
+      },
       copied: { ...lost, outcome, standbys: [{ ...copy, epoch: 2 }] },
       failed: { ...lost, outcome: { ...outcome, error: 'disk full' } },
       moved: { ...lost, outcome: { at } },
@@ -186,27 +192,43 @@ describe('commands for recovery', () => {
 
   test('[VMOV59] a failover names a newer backup, and ls the newer data of the old node', async () => {
     const at = timestampOf(2000);
-    const lost = { home: DOWN, standbys: [{ place: UP, directory: 'c', capturedAt: at }] };
+    const position = { earliest: at, latest: at, isCopy: true };
+    const copy = { place: UP, directory: 'c', capturedAt: at };
+    const lost = { home: DOWN, standbys: [{ ...copy, position }] };
     const former = { place: DOWN, directory: 'x-former', epoch: 1, replacedBy: at };
     const failedOver = (atMs: number) => ({
       epoch: 2,
       setAside: [{ ...former, writtenAt: timestampOf(atMs) }],
-      failedOver: { at: timestampOf(Date.now()), dataAt: at, backupAt: timestampOf(atMs) },
+      failedOver: {
+        at: timestampOf(Date.now()),
+        dataAt: at,
+        position,
+        backupAt: timestampOf(atMs),
+      },
     });
     await addRecords(socket, {
       data: lost,
       wal: lost,
+      // Their node's clock says that they are older than the backup.
+      later: { home: DOWN, standbys: [{ ...copy, position: { earliest: timestampOf(4000) } }] },
+      unstamped: { home: DOWN, standbys: [copy] },
       ahead: failedOver(3000),
       behind: failedOver(1000),
     });
     await socket.store.update((tx) => {
-      for (const [name, atMs] of Object.entries({ data: 3000, wal: 1000 })) {
+      for (const [name, atMs] of Object.entries({
+        data: 3000,
+        wal: 1000,
+        later: 3000,
+        unstamped: 3000,
+      })) {
         const state = VolumeBackupState.create({ recordId: name, name, lastAt: timestampOf(atMs) });
         backupStates.create(tx, `backup-${name}`, state);
       }
     });
     await fails('volume:failover', ['data'], /backup of data from 1970-01-01T00:00:03Z is newer/);
-    assert.doesNotMatch((await run('volume:failover', ['--dry-run', 'wal'])).stdout, /backup of/);
+    for (const name of ['wal', 'later', 'unstamped'])
+      assert.doesNotMatch((await run('volume:failover', ['--dry-run', name])).stdout, /backup of/);
     const { stderr } = await run('volume:ls', []);
     assert.deepEqual(stderr.match(/(?<=backup of |volume revert )[\w.-]+/g)?.toSorted(), [
       'ahead',

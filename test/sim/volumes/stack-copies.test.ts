@@ -256,6 +256,10 @@ test('[BAK91] a failover to a copy from before a migration says so, and that job
     await protect();
     await deploy();
     await together();
+    // The leader's times stay ahead of the nodes' afterwards (VMOV120).
+    cluster.stage.setClock(8 * 3_600_000);
+    await cluster.pass(2);
+    cluster.stage.setClock(0);
     const away = [`node.id!=${cluster.home().engine.id}`];
     const migrate = { ...LABELS, 'com.skein.depends-on.db': 'started' };
     await cluster.deploy('migrate', {

@@ -23,6 +23,7 @@ import {
   positionOfBackup,
   positionOfCopy,
 } from '../../../shared/model/data/data-order.ts';
+import { copiesNotOlderThan } from '../../../shared/model/data/volume-moves.ts';
 
 export type Choice = {
   readonly id: string | undefined;
@@ -69,7 +70,7 @@ export async function chooseBackup(
   const last = backups.findLast(({ isIncomplete }) => !isIncomplete);
   if (newest && last?.isOfOtherCluster && backups.indexOf(last) > backups.indexOf(newest))
     note(
-      `Note: backup ${last.id} of volume ${name} is newer, but another cluster made it. To use it, add --id ${last.id}`,
+      `Note: backup ${last.id} of volume ${name} has a later date, but another cluster made it. To use it, add --id ${last.id}`,
     );
   if (newest !== undefined) return newest;
   if (id === undefined && errors.length === 0 && backups.length > 0)
@@ -115,6 +116,19 @@ export function plannedTitle({ backup, volume, name }: PlannedRestore): string {
   return name === backup.name ? backupTitle(backup) : name;
 }
 
+/** Empty unless the volume is unavailable, and a failover may lose less than the restore. */
+function copyHint({ backup, volume, name }: PlannedRestore, nodes: readonly Node[]): string {
+  if (volume?.record === undefined || !isUnavailable(volume)) return '';
+  const position = positionOfBackup(backup);
+  const newest = copiesNotOlderThan(volume.record, position).find(({ place }) =>
+    nodes.some(({ id }) => id === place?.nodeId),
+  );
+  if (newest === undefined) return '';
+  const isNewer = orderOf(positionOfCopy(newest), position) === 'newer';
+  const copy = isNewer ? 'a newer standby copy' : 'a standby copy that may be newer';
+  return ` It has ${copy}, which "skein volume failover ${name}" would use.`;
+}
+
 /** What the user confirms. */
 export function consequenceOf(
   restore: PlannedRestore,
@@ -129,16 +143,7 @@ export function consequenceOf(
       ? "a removed volume of that name, or of another cluster's"
       : 'the anonymous volume that its service had then';
   const origin = isOfAnother ? `, which is of ${other}` : '';
-  const hasNewerCopy = volume?.record?.standbys.some(
-    (copy) =>
-      copy.directory !== '' &&
-      nodes.some(({ id }) => id === copy.place?.nodeId) &&
-      orderOf(positionOfCopy(copy), positionOfBackup(backup)) === 'newer',
-  );
-  const hint =
-    hasNewerCopy === true && volume !== undefined && isUnavailable(volume)
-      ? ` It has a newer standby copy, which "skein volume failover ${name}" would use.`
-      : '';
+  const hint = copyHint(restore, nodes);
   return `Volume ${plannedTitle(restore)} will go back to backup ${backup.id} of ${when}${origin}.${hint}`;
 }
 

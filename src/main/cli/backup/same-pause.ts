@@ -7,6 +7,7 @@ import {
   restorePoints,
 } from '../../../shared/model/backups/restore-points.ts';
 import { millisOf } from '../../../shared/model/time.ts';
+import { hostDate } from '../../../shared/model/host-time.ts';
 import type { VolumeBackup } from '../../../shared/wire/gen/backups.ts';
 
 /** Older versions stored the volumes of a pause one after the other, without saying that they belong together. */
@@ -24,7 +25,7 @@ export type History = {
 export const isNamedBy = (backup: VolumeBackup, id: string): boolean =>
   [backup.id, pointIdOf(backup)].includes(shortBackupId(id));
 
-const timeOf = ({ createdAt }: VolumeBackup): number => millisOf(createdAt);
+const timeOf = ({ createdAt }: VolumeBackup): number => hostDate(createdAt).getTime();
 
 /** A volume that has always been empty keeps one backup, which fits every pause. */
 export const hasData = ({ backups }: History): boolean => backups.some(({ isEmpty }) => !isEmpty);

@@ -95,7 +95,7 @@ export function choosePoint(
   const newest = points.findLast(isWhole);
   if (newest !== undefined && point !== newest) {
     note(
-      `Note: restore point ${newest.id} is newer, but ${newest.backups.some((each) => each.isOfOtherCluster) ? 'another cluster made it' : "lacks data of this stack's volumes"}. To use it, add --id ${newest.id}`,
+      `Note: restore point ${newest.id} has a later date, but ${newest.backups.some((each) => each.isOfOtherCluster) ? 'another cluster made it' : "lacks data of this stack's volumes"}. To use it, add --id ${newest.id}`,
     );
   }
   const former = points.findLast(

@@ -163,7 +163,7 @@ function lossText(
     ...(status === NamedVolumeStatus.NODE_DOWN
       ? [
           `If node ${hostname} is only cut off, its tasks keep writing until it reconnects; power it off first.`,
-          'When it rejoins the cluster, its data is set aside. "skein volume ls" then says if that is newer than the copy.',
+          'When it rejoins the cluster, its data is set aside. "skein volume ls" then says if that has later writes.',
         ]
       : []),
     ...uncopiedNames.map(

@@ -94,7 +94,7 @@ export class VolumeRmCommand extends ClientCommand {
       if (data === undefined) continue;
       await confirm(
         flags,
-        `The older data of volume ${name} on node ${data.place?.hostname ?? ''} will be deleted.`,
+        `The data of volume ${name} that was set aside on node ${data.place?.hostname ?? ''} will be deleted.`,
       );
       await cluster.volumes.RemoveSetAside({ id, directory: data.directory });
       this.print(reference);

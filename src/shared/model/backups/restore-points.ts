@@ -1,8 +1,10 @@
 /** Restore points: the backups that one command or one schedule has made of a stack's volumes (BAK30). */
 import type { BackupPointPart, VolumeBackup } from '../../wire/gen/backups.ts';
+import type { Timestamp } from '../../wire/gen/well-known.ts';
 import { shortBackupId } from './backups.ts';
 import { millisOf } from '../time.ts';
 import { titleAmong } from '../data/volume-titles.ts';
+import { plainTime } from '../../wire/runtime.ts';
 
 export type RestorePoint = {
   readonly id: string;
@@ -37,14 +39,20 @@ export const isUnknown = ({ backups }: RestorePoint): boolean =>
 export const isOfDeployer = ({ backups }: RestorePoint): boolean =>
   backups.some(({ point }) => point?.isOfDeployer);
 
+/** Backups of the earliest versions have no time of the leader, so that of their node has to do. */
+const snapshotTimeOf = ({ createdAt }: VolumeBackup): Timestamp | undefined =>
+  createdAt && plainTime(createdAt);
+
 /** When the data was captured. The parts of one instant are stored one after the other, so their snapshots' times differ. */
-export const dataTimeOf = ({ point, createdAt }: VolumeBackup): VolumeBackup['createdAt'] =>
-  point?.earliest ?? createdAt;
+export const dataTimeOf = (backup: VolumeBackup): Timestamp | undefined =>
+  backup.point?.earliest ?? snapshotTimeOf(backup);
 
 /** An older node keeps only the newest backup of a volume that has always been empty. It fits the earlier points. */
 function emptySince(all: readonly VolumeBackup[], recordId: string, timeMs: number) {
   const oldest = all.find((each) => each.recordId === recordId);
-  return oldest?.isEmpty === true && !oldest.point?.latest && millisOf(oldest.createdAt) > timeMs
+  return oldest?.isEmpty === true &&
+    !oldest.point?.latest &&
+    millisOf(snapshotTimeOf(oldest)) > timeMs
     ? [oldest]
     : [];
 }
@@ -53,7 +61,7 @@ function pointOf(own: readonly VolumeBackup[], all: readonly VolumeBackup[]) {
   const described = own.flatMap(({ point }) => point ?? []);
   const parts = described[0]?.parts ?? own.map(({ recordId, name }) => ({ recordId, name }));
   const times = own
-    .flatMap(({ point, createdAt }) => [point?.earliest ?? createdAt, point?.latest ?? createdAt])
+    .flatMap((each) => [dataTimeOf(each), each.point?.latest ?? snapshotTimeOf(each)])
     .map((time) => millisOf(time));
   const timeMs = Math.min(...times);
   const backups = [...new Set(parts.map(({ recordId }) => recordId))].flatMap(

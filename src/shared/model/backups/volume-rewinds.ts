@@ -15,8 +15,8 @@ const REWINDS_MAX = 20;
 export const isRestore = (operation: VolumeOperation | undefined): boolean =>
   operation?.kind === VolumeOperationKind.RESTORE || operation?.isRevert === true;
 
-/** When the first operation that has rewound the volume since this data was committed. */
-export const replacedAt = (
+/** The time of the first rewind that came after this data. */
+const replacedAt = (
   rewinds: readonly VolumeRewind[],
   { epoch }: DataPosition,
 ): VolumeRewind['at'] => rewinds.find((each) => epoch !== 0 && each.epoch >= epoch)?.at;

@@ -3,7 +3,9 @@ import {
   decodeWith,
   ENTRY,
   encodeWith,
+  plainTime,
   setEntry,
+  type HostTime,
   type Init,
   type Codec,
   type Reader,
@@ -1487,7 +1489,7 @@ export const DrillProgress: Codec<DrillProgress> = {
 
 export type VolumeBackup = {
   readonly id: string;
-  readonly createdAt: Timestamp | undefined;
+  readonly createdAt: HostTime | undefined;
   readonly target: string;
   readonly recordId: string;
   readonly name: string;
@@ -1506,7 +1508,7 @@ export const VolumeBackup: Codec<VolumeBackup> = {
   create(init: Init<VolumeBackup> = {}): VolumeBackup {
     return {
       id: init.id ?? '',
-      createdAt: init.createdAt === undefined ? undefined : Timestamp.create(init.createdAt),
+      createdAt: init.createdAt === undefined ? undefined : plainTime(init.createdAt),
       target: init.target ?? '',
       recordId: init.recordId ?? '',
       name: init.name ?? '',
@@ -1567,7 +1569,7 @@ export const VolumeBackup: Codec<VolumeBackup> = {
     }
     if (m.createdAt !== undefined) {
       mark = w.length;
-      Timestamp.write(w, m.createdAt);
+      Timestamp.write(w, plainTime(m.createdAt));
       w.close(mark);
       w.varint(18);
     }
