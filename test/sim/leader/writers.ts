@@ -40,6 +40,7 @@ const RIGHTS: Readonly<Record<string, Rights>> = {
   volumes: {},
   runs: {},
   releases: { service: ['spec'] },
+  'replaced specs': {},
   'volume moves': {},
   'bind mounts': {},
   'anonymous volumes': {},

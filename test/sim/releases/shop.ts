@@ -6,11 +6,13 @@
 import assert from 'node:assert/strict';
 import { callerOf } from '../../../src/main/orchestration/dispatcher/testing/calls.ts';
 import { releaseClient } from '../../../src/main/runtime/manager/release-client.ts';
+import { TokenGate, type TokenGateOptions } from '../../../src/main/runtime/tokens/gate.ts';
 import { failedReleases, wayBackAdviser } from '../../../src/main/status/problems/releases.ts';
 import { releaseJudge } from '../../../src/main/workloads/releases/judge.ts';
 import { lock, unlock } from '../../../src/main/workloads/releases/locks.ts';
 import { begin, get, list, update } from '../../../src/main/workloads/releases/service.ts';
 import { listServiceData } from '../../../src/main/workloads/volumes/node-data/listing.ts';
+import { authorOf } from '../../../src/main/cluster/rpc/author.ts';
 import { encode } from '../../../src/main/cluster/rpc/calls.ts';
 import type { LocalCall } from '../../../src/main/cluster/rpc/local-calls.ts';
 import { implement, type Implementation } from '../../../src/main/cluster/rpc/service.ts';
@@ -33,6 +35,7 @@ import { ListRouteChecksResponse } from '../../../src/shared/wire/gen/edge.ts';
 import type { Task } from '../../../src/shared/wire/gen/objects.ts';
 import { ManagerFeatures } from '../../../src/shared/wire/gen/operations.ts';
 import { ServiceConditionList, ServiceCondition } from '../../../src/shared/wire/gen/problems.ts';
+import type { ApiToken } from '../../../src/shared/wire/gen/tokens.ts';
 import { alone } from '../leader/alone.ts';
 import { VolumeCluster } from '../volumes/cluster.ts';
 import { EPOCH_MS, World } from '../world.ts';
@@ -51,6 +54,8 @@ export const api = (tag: string): object => ({
 
 export type DeployOptions = Partial<DriverOptions> & {
   readonly author?: string;
+  /** Its calls pass the gate. */
+  readonly token?: ApiToken;
   readonly prune?: boolean;
   /** Is given each call that the client has made. True ends the client, without an unlock. */
   readonly endsAfter?: (method: string) => boolean;
@@ -124,7 +129,8 @@ export class Shop {
             },
             request,
           ),
-        LockStack: (request) => lock(context, request),
+        LockStack: (request, { token }) =>
+          lock(context, { ...request, author: authorOf({ token }, {}) ?? request.author }),
         UnlockStack: (request) => unlock(context, request),
         BeginRelease: (request) => begin(context, request),
         UpdateRelease: (request) => update(context, request),
@@ -173,6 +179,11 @@ export class Shop {
     return this.#client(next, new AbortController().signal).connect('ana', () => undefined);
   }
 
+  callsOf(token: ApiToken): (call: LocalCall) => Promise<void> {
+    const gate = new TokenGate(this.#gateOptions(this.#call));
+    return (call) => gate.call(token, call);
+  }
+
   /** Resolves with `ok`, `ended`, or the code and text of the deploy's error. */
   deploy(services: object, options: DeployOptions = {}): Promise<string> {
     return this.nodes.during(this.#deploy(services, options));
@@ -180,17 +191,18 @@ export class Shop {
 
   async #deploy(
     services: object,
-    { endsAfter, author, prune = false, ...options }: DeployOptions,
+    { endsAfter, author, token, prune = false, ...options }: DeployOptions,
   ): Promise<string> {
     const ended = new AbortController();
     const { signal } = ended;
+    const next = token === undefined ? this.#call : this.callsOf(token);
     const cluster = this.connect(async (call) => {
       signal.throwIfAborted();
-      await this.#call(call);
+      await next(call);
       if (!signal.aborted && endsAfter?.(call.path.replace(/.*\//, '')))
         ended.abort(new ClientEnded());
     });
-    const { releases } = this.connect();
+    const { releases } = this.connect(next);
     const request = { stack: STACK, lockId: this.#context.env.newId(), action: 'deploy', author };
     assert.ok((await releases.LockStack(request)).locked, 'the deploy need not wait');
     // `withStackLock` renews in real time.
@@ -256,7 +268,7 @@ export class Shop {
   }
 
   #client(next: (call: LocalCall) => Promise<void>, signal: AbortSignal) {
-    const { store, env } = this.#context;
+    const { env } = this.#context;
     const clock: Clock = {
       nowMs: env.nowMs,
       sleep: (ms, stop) =>
@@ -270,11 +282,16 @@ export class Shop {
           });
         }),
     };
-    const options = { store, nowMs: env.nowMs, confirmRead: () => Promise.resolve(), next };
-    return releaseClient(options, signal, clock);
+    return releaseClient(this.#gateOptions(next), signal, clock);
   }
 
-  readonly #call = async ({ path, request, metadata, signal, write }: LocalCall): Promise<void> => {
+  #gateOptions(next: (call: LocalCall) => Promise<void>): TokenGateOptions {
+    const { store, env } = this.#context;
+    return { store, nowMs: env.nowMs, confirmRead: () => Promise.resolve(), next };
+  }
+
+  readonly #call = async (call: LocalCall): Promise<void> => {
+    const { path, request, metadata, signal, write, token } = call;
     const header = (name: string): string[] =>
       [...metadata].flatMap(([key, value]) => (key === name ? value : []));
     const bound = this.#services
@@ -283,10 +300,14 @@ export class Shop {
     if (bound === undefined) throw new RpcError(Code.UNIMPLEMENTED, path);
     const { method, handler } = bound;
     try {
-      const response = await handler(method.request.decode(request), callerOf('m1'), {
-        signal,
-        header,
-      });
+      const response = await handler(
+        method.request.decode(request),
+        { ...callerOf('m1'), token },
+        {
+          signal,
+          header,
+        },
+      );
       await write(encode(method, response));
     } catch (error) {
       if (!(error instanceof StoreError)) throw error;

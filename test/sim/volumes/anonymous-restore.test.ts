@@ -112,7 +112,7 @@ test('[BAK92] a restore is refused during a deploy of its stack, unless the volu
   const lock = (atMs: number) =>
     cluster.write((tx) => {
       const holder = { author: 'ann', action: 'deploy', since: timestampOf(atMs) };
-      const stored = { lockId: 'a', holder, renewedAt: timestampOf(atMs) };
+      const stored = { lockId: 'a', holder, renewedAt: timestampOf(atMs), undoRight: undefined };
       LOCK.put(tx, cluster.env.newId, stored, stackKey('shop'));
     });
   await lock(cluster.env.nowMs());

@@ -13,6 +13,7 @@ import type {
   ServiceActionResponse,
 } from '../../../shared/wire/gen/operator.ts';
 import { NodeSpecAvailability, type ServiceSpec } from '../../../shared/wire/gen/specs.ts';
+import { authorOf } from '../../cluster/rpc/author.ts';
 import type { Handlers } from '../../cluster/rpc/service.ts';
 import { setUnlockKey } from './clusters.ts';
 import type { ControlContext } from './context.ts';
@@ -26,6 +27,7 @@ const { ACTIVE, DRAIN, PAUSE } = NodeSpecAvailability;
 type Rollback = {
   readonly rollback: UpdateServiceRequestRollback;
   readonly failed?: FailedUpdate | undefined;
+  readonly author?: string | undefined;
 };
 
 export function operatorHandlers(context: ControlContext): Handlers<'Operator'> {
@@ -35,8 +37,14 @@ export function operatorHandlers(context: ControlContext): Handlers<'Operator'> 
     RestartService: ({ serviceId }) => changeService(context, serviceId, specAfterRestart),
     StopService: ({ serviceId }) => changeService(context, serviceId, stoppedSpec),
     StartService: ({ serviceId }) => changeService(context, serviceId, specAfterStart),
-    RollbackService: ({ serviceId, failed }) =>
-      changeService(context, serviceId, (spec) => spec, { rollback: PREVIOUS, failed }),
+    RollbackService: ({ serviceId, failed }, caller, call) => {
+      const author = authorOf(caller, call);
+      return changeService(context, serviceId, (spec) => spec, {
+        rollback: PREVIOUS,
+        failed,
+        author,
+      });
+    },
     DrainNode: ({ nodeId }) => setAvailability(context, nodeId, DRAIN),
     PauseNode: ({ nodeId }) => setAvailability(context, nodeId, PAUSE),
     ActivateNode: ({ nodeId }) => setAvailability(context, nodeId, ACTIVE),
@@ -51,7 +59,7 @@ async function changeService(
   context: ControlContext,
   serviceId: string,
   change: (spec: ServiceSpec) => ServiceSpec,
-  { rollback, failed }: Rollback = { rollback: NONE },
+  { rollback, ...options }: Rollback = { rollback: NONE },
 ): Promise<ServiceActionResponse> {
   const id = required(serviceId, 'the service ID');
   const stored = context.store.head((view) => found(view.services.get(id), 'service', id));
@@ -60,7 +68,7 @@ async function changeService(
     return await context.store.update(() => ({ service: stored, changed: false }));
   }
   const request = { serviceId, serviceVersion: stored.meta.version, spec, rollback };
-  return { service: await updateService(context, request, { failed }), changed: true };
+  return { service: await updateService(context, request, options), changed: true };
 }
 
 function setAvailability(

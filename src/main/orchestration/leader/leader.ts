@@ -23,6 +23,7 @@ import { NO_VOLUME_WORK, VolumeMoves } from './volume-moves/volume-moves.ts';
 import { Volumes } from './volumes/volumes.ts';
 import { runs } from './runs/runs.ts';
 import { releases } from '../../workloads/releases/controller.ts';
+import { replacedSpecs } from '../../workloads/releases/replaced.ts';
 import { canTake } from './volume-moves/targets.ts';
 import { followGroups } from './volumes/follow-groups.ts';
 import { sentDirectories } from './volumes/sent-directories.ts';
@@ -40,6 +41,7 @@ export const controllersOf = (
   schedule(leading),
   runs(leading),
   releases(leading),
+  replacedSpecs(leading),
   new History(leading),
   new Volumes(leading),
   new BindMounts(leading),

@@ -11,7 +11,8 @@ import type {
 } from '../../../shared/wire/gen/releases.ts';
 import type { View } from '../../cluster/store/view.ts';
 import type { ReleasesContext } from './context.ts';
-import { LOCK, releasesOf, stackKey } from './stored.ts';
+import { tokenIdOf } from './replaced.ts';
+import { CHECK, LOCK, releasesOf, stackKey } from './stored.ts';
 
 const TEXT_LENGTH_MAX = 256;
 
@@ -65,16 +66,25 @@ export function lock(
     if (!isOwn && action === 'deploy') failedDeploys?.delete(stack);
     const renewedAt = timestampOf(env.nowMs());
     const holder = isOwn ? stored.holder : { author, action, since: renewedAt };
-    LOCK.put(tx, env.newId, { lockId, holder, renewedAt }, stackKey(stack));
+    const tokenId = isOwn || action === 'removal' ? undefined : tokenIdOf(tx, author);
+    const newRight = tokenId === undefined ? undefined : { id: env.newId(), tokenId };
+    const undoRight = isOwn ? stored.undoRight : newRight;
+    LOCK.put(tx, env.newId, { lockId, holder, renewedAt, undoRight }, stackKey(stack));
     return { locked: true, holder, deployFailedAt };
   });
 }
 
 export const unlock = (
-  { store }: ReleasesContext,
+  { store, env }: ReleasesContext,
   { stack, lockId }: LockedStackRequest,
 ): Promise<LockedStackResponse> =>
   store.update((tx) => {
-    if (LOCK.get(tx, stackKey(stack))?.lockId === lockId) LOCK.remove(tx, stackKey(stack));
+    const key = stackKey(stack);
+    const stored = LOCK.get(tx, key);
+    if (stored?.lockId !== lockId) return {};
+    // The leader finishes an open check, and may have to undo the release for the token.
+    if (stored.undoRight !== undefined && CHECK.get(tx, key)?.lockId === lockId)
+      LOCK.put(tx, env.newId, { ...stored, lockId: env.newId(), renewedAt: timestampOf(0) }, key);
+    else LOCK.remove(tx, key);
     return {};
   });

@@ -40,7 +40,8 @@ function claim({ env }: JobTerm, tx: Transaction, stack: string) {
   const lockId = mayReturn ? newest.lockId : env.newId();
   const { release } = newest;
   const holder = { author: release.author, action: 'deploy', since: release.time };
-  LOCK.put(tx, env.newId, StoredStackLock.create({ lockId, holder }), key);
+  const undoRight = expired?.undoRight;
+  LOCK.put(tx, env.newId, StoredStackLock.create({ lockId, holder, undoRight }), key);
   RELEASE.put(tx, env.newId, { ...newest, lockId }, releaseKey(release));
   return { lockId, release, open };
 }

@@ -20,6 +20,10 @@ export const RELEASES = {
   /** A lock expires this long after its last renewal. */
   lockMs: 20_000,
   renewMs: 4000,
+  /** How long a token may restore a spec that it has replaced, even if it keeps its lock. */
+  replacedMs: 24 * 3_600_000,
+  /** Of such a spec. It shares a raft entry with its service. */
+  replacedBytesMax: 2 ** 18,
   /** Without `--atomic`, a release gets at least this long, even if its command waits less. */
   checkMsMin: 600_000,
 } as const;

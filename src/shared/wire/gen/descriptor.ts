@@ -3157,10 +3157,23 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['action', 'action', 2, 'string', 'optional'],
     ['since', 'since', 3, 'google.protobuf.Timestamp', 'optional'],
   ],
+  'skein.v1.UndoRight': [
+    ['id', 'id', 1, 'string', 'optional'],
+    ['token_id', 'tokenId', 2, 'string', 'optional'],
+  ],
+  'skein.v1.StoredReplacedSpec': [
+    ['stack', 'stack', 1, 'string', 'optional'],
+    ['name', 'name', 2, 'string', 'optional'],
+    ['right_id', 'rightId', 3, 'string', 'optional'],
+    ['time', 'time', 4, 'google.protobuf.Timestamp', 'optional'],
+    ['spec', 'spec', 5, 'docker.swarmkit.v1.ServiceSpec', 'optional'],
+    ['digests', 'digests', 6, 'string', 'repeated'],
+  ],
   'skein.v1.StoredStackLock': [
     ['lock_id', 'lockId', 1, 'string', 'optional'],
     ['holder', 'holder', 2, 'skein.v1.StackLockHolder', 'optional'],
     ['renewed_at', 'renewedAt', 3, 'google.protobuf.Timestamp', 'optional'],
+    ['undo_right', 'undoRight', 4, 'skein.v1.UndoRight', 'optional'],
   ],
   'skein.v1.ListReleasesRequest': [['stack', 'stack', 1, 'string', 'optional']],
   'skein.v1.ListReleasesResponse': [['releases', 'releases', 1, 'skein.v1.Release', 'repeated']],
@@ -3628,6 +3641,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
   'skein.v1.IdentifyResponse': [['token', 'token', 1, 'skein.v1.ApiToken', 'optional']],
   'skein.v1.GetSpecApprovalRequest': [
     ['spec', 'spec', 1, 'docker.swarmkit.v1.ServiceSpec', 'optional'],
+    ['is_later', 'isLater', 2, 'bool', 'optional'],
   ],
   'skein.v1.GetSpecApprovalResponse': [
     ['is_restricted', 'isRestricted', 1, 'bool', 'optional'],

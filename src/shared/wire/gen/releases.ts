@@ -1179,13 +1179,162 @@ export const StackLockHolder: Codec<StackLockHolder> = {
   },
 };
 
+export type UndoRight = {
+  readonly id: string;
+  readonly tokenId: string;
+};
+
+const KNOWN_UndoRight: ReadonlySet<number> = new Set([1, 2]);
+export const UndoRight: Codec<UndoRight> = {
+  name: 'skein.v1.UndoRight',
+  create(init: Init<UndoRight> = {}): UndoRight {
+    return {
+      id: init.id ?? '',
+      tokenId: init.tokenId ?? '',
+    };
+  },
+  encode: (message) => encodeWith(UndoRight.write, message),
+  decode: (bytes) => decodeWith('skein.v1.UndoRight', UndoRight.read, bytes),
+  write(w: Writer, m: UndoRight): void {
+    if (m.tokenId !== '') {
+      w.string(m.tokenId);
+      w.varint(18);
+    }
+    if (m.id !== '') {
+      w.string(m.id);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): UndoRight {
+    let _id: string = '';
+    let _tokenId: string = '';
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _id = r.string();
+          break;
+        case 18:
+          _tokenId = r.string();
+          break;
+        default:
+          r.skip(tag, KNOWN_UndoRight);
+      }
+    }
+    return {
+      id: _id,
+      tokenId: _tokenId,
+    };
+  },
+};
+
+export type StoredReplacedSpec = {
+  readonly stack: string;
+  readonly name: string;
+  readonly rightId: string;
+  readonly time: Timestamp;
+  readonly spec: ServiceSpec | undefined;
+  readonly digests: readonly string[];
+};
+
+const KNOWN_StoredReplacedSpec: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6]);
+export const StoredReplacedSpec: Codec<StoredReplacedSpec> = {
+  name: 'skein.v1.StoredReplacedSpec',
+  create(init: Init<StoredReplacedSpec> = {}): StoredReplacedSpec {
+    return {
+      stack: init.stack ?? '',
+      name: init.name ?? '',
+      rightId: init.rightId ?? '',
+      time: Timestamp.create(init.time),
+      spec: init.spec === undefined ? undefined : ServiceSpec.create(init.spec),
+      digests: [...(init.digests ?? [])],
+    };
+  },
+  encode: (message) => encodeWith(StoredReplacedSpec.write, message),
+  decode: (bytes) => decodeWith('skein.v1.StoredReplacedSpec', StoredReplacedSpec.read, bytes),
+  write(w: Writer, m: StoredReplacedSpec): void {
+    let mark = 0;
+    for (let i = m.digests.length - 1; i >= 0; i -= 1) {
+      w.string(m.digests[i]!);
+      w.varint(50);
+    }
+    if (m.spec !== undefined) {
+      mark = w.length;
+      ServiceSpec.write(w, m.spec);
+      w.close(mark);
+      w.varint(42);
+    }
+    mark = w.length;
+    Timestamp.write(w, m.time);
+    w.close(mark);
+    w.varint(34);
+    if (m.rightId !== '') {
+      w.string(m.rightId);
+      w.varint(26);
+    }
+    if (m.name !== '') {
+      w.string(m.name);
+      w.varint(18);
+    }
+    if (m.stack !== '') {
+      w.string(m.stack);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): StoredReplacedSpec {
+    let inner = 0;
+    let _stack: string = '';
+    let _name: string = '';
+    let _rightId: string = '';
+    let _time: Timestamp | undefined;
+    let _spec: ServiceSpec | undefined;
+    const _digests: string[] = [];
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _stack = r.string();
+          break;
+        case 18:
+          _name = r.string();
+          break;
+        case 26:
+          _rightId = r.string();
+          break;
+        case 34:
+          _time = Timestamp.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
+        case 42:
+          _spec = ServiceSpec.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
+        case 50:
+          _digests.push(r.string());
+          break;
+        default:
+          r.skip(tag, KNOWN_StoredReplacedSpec);
+      }
+    }
+    return {
+      stack: _stack,
+      name: _name,
+      rightId: _rightId,
+      time: _time ?? Timestamp.create(),
+      spec: _spec,
+      digests: _digests,
+    };
+  },
+};
+
 export type StoredStackLock = {
   readonly lockId: string;
   readonly holder: StackLockHolder;
   readonly renewedAt: Timestamp;
+  readonly undoRight: UndoRight | undefined;
 };
 
-const KNOWN_StoredStackLock: ReadonlySet<number> = new Set([1, 2, 3]);
+const KNOWN_StoredStackLock: ReadonlySet<number> = new Set([1, 2, 3, 4]);
 export const StoredStackLock: Codec<StoredStackLock> = {
   name: 'skein.v1.StoredStackLock',
   create(init: Init<StoredStackLock> = {}): StoredStackLock {
@@ -1193,12 +1342,19 @@ export const StoredStackLock: Codec<StoredStackLock> = {
       lockId: init.lockId ?? '',
       holder: StackLockHolder.create(init.holder),
       renewedAt: Timestamp.create(init.renewedAt),
+      undoRight: init.undoRight === undefined ? undefined : UndoRight.create(init.undoRight),
     };
   },
   encode: (message) => encodeWith(StoredStackLock.write, message),
   decode: (bytes) => decodeWith('skein.v1.StoredStackLock', StoredStackLock.read, bytes),
   write(w: Writer, m: StoredStackLock): void {
     let mark = 0;
+    if (m.undoRight !== undefined) {
+      mark = w.length;
+      UndoRight.write(w, m.undoRight);
+      w.close(mark);
+      w.varint(34);
+    }
     mark = w.length;
     Timestamp.write(w, m.renewedAt);
     w.close(mark);
@@ -1217,6 +1373,7 @@ export const StoredStackLock: Codec<StoredStackLock> = {
     let _lockId: string = '';
     let _holder: StackLockHolder | undefined;
     let _renewedAt: Timestamp | undefined;
+    let _undoRight: UndoRight | undefined;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -1231,6 +1388,10 @@ export const StoredStackLock: Codec<StoredStackLock> = {
           _renewedAt = Timestamp.read(r, (inner = r.nested(end)));
           r.leave(inner);
           break;
+        case 34:
+          _undoRight = UndoRight.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
         default:
           r.skip(tag, KNOWN_StoredStackLock);
       }
@@ -1239,6 +1400,7 @@ export const StoredStackLock: Codec<StoredStackLock> = {
       lockId: _lockId,
       holder: _holder ?? StackLockHolder.create(),
       renewedAt: _renewedAt ?? Timestamp.create(),
+      undoRight: _undoRight,
     };
   },
 };

@@ -606,14 +606,16 @@ export const IdentifyResponse: Codec<IdentifyResponse> = {
 
 export type GetSpecApprovalRequest = {
   readonly spec: ServiceSpec | undefined;
+  readonly isLater: boolean;
 };
 
-const KNOWN_GetSpecApprovalRequest: ReadonlySet<number> = new Set([1]);
+const KNOWN_GetSpecApprovalRequest: ReadonlySet<number> = new Set([1, 2]);
 export const GetSpecApprovalRequest: Codec<GetSpecApprovalRequest> = {
   name: 'skein.v1.GetSpecApprovalRequest',
   create(init: Init<GetSpecApprovalRequest> = {}): GetSpecApprovalRequest {
     return {
       spec: init.spec === undefined ? undefined : ServiceSpec.create(init.spec),
+      isLater: init.isLater ?? false,
     };
   },
   encode: (message) => encodeWith(GetSpecApprovalRequest.write, message),
@@ -621,6 +623,10 @@ export const GetSpecApprovalRequest: Codec<GetSpecApprovalRequest> = {
     decodeWith('skein.v1.GetSpecApprovalRequest', GetSpecApprovalRequest.read, bytes),
   write(w: Writer, m: GetSpecApprovalRequest): void {
     let mark = 0;
+    if (m.isLater !== false) {
+      w.bool(m.isLater);
+      w.varint(16);
+    }
     if (m.spec !== undefined) {
       mark = w.length;
       ServiceSpec.write(w, m.spec);
@@ -631,6 +637,7 @@ export const GetSpecApprovalRequest: Codec<GetSpecApprovalRequest> = {
   read(r: Reader, end: number): GetSpecApprovalRequest {
     let inner = 0;
     let _spec: ServiceSpec | undefined;
+    let _isLater: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -638,12 +645,16 @@ export const GetSpecApprovalRequest: Codec<GetSpecApprovalRequest> = {
           _spec = ServiceSpec.read(r, (inner = r.nested(end)));
           r.leave(inner);
           break;
+        case 16:
+          _isLater = r.bool();
+          break;
         default:
           r.skip(tag, KNOWN_GetSpecApprovalRequest);
       }
     }
     return {
       spec: _spec,
+      isLater: _isLater,
     };
   },
 };

@@ -15,7 +15,7 @@ import type { View } from '../../../cluster/store/view.ts';
 import { type Checking, type Finding, unlessAllowed } from './finding.ts';
 import { dnsHosts, isManaged } from '../../../network/dns/stored.ts';
 
-const hostsOf = (services: readonly Service[]): readonly string[] =>
+export const hostsOf = (services: readonly Pick<Service, 'spec'>[]): readonly string[] =>
   services.flatMap(({ spec }) => labelledRoutes(spec.annotations.labels)).map(({ host }) => host);
 
 const portText = ({ publishedPort, protocol }: PortConfig): string =>

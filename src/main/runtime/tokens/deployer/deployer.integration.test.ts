@@ -9,6 +9,7 @@ import { test } from 'node:test';
 import { Config } from '@oclif/core';
 import { Nodes, STEADY_LEADER } from '../../../../../test/support/nodes.ts';
 import { SENT_LABEL } from '../../../../shared/client/deploy/versions.ts';
+import { withNetworkTargets } from '../../../../shared/client/references.ts';
 import { archivesOf } from '../../../../shared/model/data/sent-archives.ts';
 import { containerOf, withContainer } from '../../../../shared/spec/edit.ts';
 import { Node } from '../../../../shared/wire/gen/objects.ts';
@@ -434,6 +435,29 @@ test('a deployer', async (t) => {
       deployer.operator.RollbackService({ serviceId: (await stored('shop_more')).id }),
       DENIED,
     );
+  });
+
+  await t.test('[TOK32] restores a service that it has pruned, with a new network', async () => {
+    const keys = 'volumes: [/srv:/srv:ro], networks: [own], deploy: { replicas: 0 }';
+    await deploy(root, service(keys, 'networks: { own: {} }', 'pruned'));
+    const { id: serviceId, spec } = await stored('shop_pruned');
+    const { control, releases, tokens } = deployer;
+    const networkId = spec.task.networks[0]?.target;
+    const { network: old } = await control.GetNetwork({ networkId });
+    const on = (id = '') => withNetworkTargets(spec, () => id);
+    const lock = { stack: 'shop', lockId: 'mine', action: 'deploy' };
+    await releases.LockStack(lock);
+    await control.RemoveService({ serviceId });
+    await control.RemoveNetwork({ networkId });
+    // As in a plan, a read comes first, for which the follower catches up.
+    await control.ListNetworks({});
+    await tokens.GetSpecApproval({ spec: on('new-1') });
+    await assert.rejects(tokens.GetSpecApproval({ spec: on('new-1'), isLater: true }), DENIED);
+    const restored = on((await control.CreateNetwork({ spec: old?.spec })).network?.id);
+    const { service: again } = await control.CreateService({ spec: restored });
+    await control.RemoveService({ serviceId: again?.id });
+    await releases.UnlockStack(lock);
+    await assert.rejects(control.CreateService({ spec: restored }), /the bind mount/);
   });
 
   await t.test('[DNS9] a host stays managed, and those of other stacks are hidden', async () => {

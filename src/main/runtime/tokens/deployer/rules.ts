@@ -31,6 +31,7 @@ import {
 import { unlessAllowed } from './finding.ts';
 import { type Ownership, repositoryOf } from './ownership.ts';
 import { checkQuota } from './quota.ts';
+import { restoredBy } from './restoring.ts';
 import { isStackPolicyName, stackPolicyName } from '../../../../shared/model/data/stack-policy.ts';
 import { changesBackups, endsInheritedBackups } from '../../../workloads/volumes/stack-policies.ts';
 
@@ -53,7 +54,7 @@ const storedService = ({ services }: Ownership, id: string): Service =>
 
 /** A rollback must not bring back what an admin has taken away. */
 const checkRollback = (own: Ownership, { spec, previousSpec = spec }: Service): void =>
-  checkService(own, previousSpec, spec);
+  checkService(own, previousSpec, restoredBy(own, previousSpec) ?? spec);
 
 /** A deployer cannot read the stored registry login, so it is kept here. It is not for other repositories. */
 function withStoredLogin(spec: ServiceSpec, stored: ServiceSpec): ServiceSpec {
@@ -63,16 +64,27 @@ function withStoredLogin(spec: ServiceSpec, stored: ServiceSpec): ServiceSpec {
   return withContainer(spec, { pullOptions: next.value.pullOptions ?? before.value.pullOptions });
 }
 
+/** Returns the spec to store. It may keep the settings of the stored spec, or be the one that the token has replaced. */
+function checkWrite(
+  own: Ownership,
+  spec: ServiceSpec,
+  stored?: ServiceSpec,
+  isPlanned = false,
+): ServiceSpec {
+  const restored = restoredBy(own, spec);
+  checkService(own, spec, restored ?? stored, isPlanned);
+  return withStoredLogin(withStoredLogin(spec, stored ?? spec), restored ?? spec);
+}
+
 function checkUpdate(request: UpdateServiceRequest, own: Ownership): UpdateServiceRequest {
   const stored = storedService(own, request.serviceId);
   // The leader refuses an older version, so it replaces exactly the spec that was compared here.
   if (required(request.serviceVersion, 'the service version').index > stored.meta.version.index) {
     throw invalidArgument('the service does not have this version yet');
   }
-  const spec = required(request.spec, 'the service spec');
-  checkService(own, spec, stored.spec);
+  const spec = checkWrite(own, required(request.spec, 'the service spec'), stored.spec);
   if (request.rollback !== UpdateServiceRequestRollback.NONE) checkRollback(own, stored);
-  return { ...request, spec: withStoredLogin(spec, stored.spec) };
+  return { ...request, spec };
 }
 
 /** A plan also needs the external objects that the stack uses, and networks such as `ingress` and `host`. */
@@ -115,21 +127,23 @@ export const DEPLOYER_RULES: ReadonlyMap<string, StackRule> = new Map([
   checked(SERVICES.Consequences.GetSentPreview, ({ volume }, own) =>
     refuse(own, unlessAllowed(own.hasVolume(volume), `the volume ${volume}`)),
   ),
-  checked(Control.CreateService, ({ spec }, own) =>
-    checkService(own, required(spec, 'the service spec')),
-  ),
+  checked(Control.CreateService, ({ spec }, own) => ({
+    spec: checkWrite(own, required(spec, 'the service spec')),
+  })),
   checked(Control.UpdateService, checkUpdate),
   checked(Operator.RollbackService, ({ serviceId }, own) =>
     checkRollback(own, storedService(own, serviceId)),
   ),
   rule(Control.RemoveService, ownService),
   rule(Tokens.GetSpecApproval, {
-    request: ({ spec }, scope) =>
+    request: ({ spec, isLater }, scope) =>
       withOwnership(scope, (own) => {
         const stored = own.services.find(
           (each) => each.spec.annotations.name === spec?.annotations.name,
         );
-        if (spec !== undefined) checkService(own, spec, stored?.spec, true);
+        if (spec === undefined) return;
+        if (isLater) checkService(own, spec, stored?.spec, true);
+        else checkWrite(own, spec, stored?.spec, true);
       }),
     response: (_, scope) =>
       scope.view(({ secrets, configs, services }) => ({
@@ -237,8 +251,7 @@ export const DEPLOYER_RULES: ReadonlyMap<string, StackRule> = new Map([
     const stored = own.view.services.byName(spec.annotations.name);
     if (stored !== undefined)
       refuse(own, unlessAllowed(own.has(stored), `the name ${spec.annotations.name}`));
-    checkService(own, spec, stored?.spec, true);
-    return { spec: stored === undefined ? spec : withStoredLogin(spec, stored.spec) };
+    return { spec: checkWrite(own, spec, stored?.spec, true) };
   }),
   rule(Registries.ListRegistryLogins, {
     response: ({ logins }) => ({

@@ -1,0 +1,48 @@
+/** Recognises a spec with which a deployer takes back its own change (TOK32). */
+import { withNetworkTargets } from '../../../../shared/client/references.ts';
+import { keptVersionsOf } from '../../../../shared/model/data/mount-labels.ts';
+import { coversHost } from '../../../../shared/model/routes/http-routes.ts';
+import { withRouteFallbacks } from '../../../../shared/model/routes/route-fallbacks.ts';
+import { CPU_SHARES_LABEL } from '../../../../shared/model/tasks/cpu-shares.ts';
+import { withSocketGuard } from '../../../../shared/model/tasks/docker-socket.ts';
+import { millisOf } from '../../../../shared/model/time.ts';
+import { containerOf, withContainer } from '../../../../shared/spec/edit.ts';
+import type { ServiceSpec } from '../../../../shared/wire/gen/specs.ts';
+import type { View } from '../../../cluster/store/view.ts';
+import { replacedBy } from '../../../workloads/releases/replaced.ts';
+import { serviceDigests } from '../../../workloads/releases/snapshot.ts';
+import { hostsOf } from './addresses.ts';
+import type { Ownership } from './ownership.ts';
+
+/**
+ * Leaves out what a rollback's plan may change: replicas, dependencies, networks that it has yet to create, the versions
+ * of files that it keeps (REM30), and CPU shares (MNG95). The usual checks still apply to those.
+ */
+function digestOf(view: View, spec: ServiceSpec): string {
+  const files = new Set(keptVersionsOf(spec.task).map(({ secretId }) => secretId));
+  const secrets = containerOf(spec).secrets.map((each) =>
+    files.has(each.secretId) ? { ...each, secretId: '', secretName: '' } : each,
+  );
+  const { [CPU_SHARES_LABEL]: _, ...labels } = containerOf(spec).labels;
+  const known = withNetworkTargets(spec, (id) => view.networks.get(id)?.id ?? '');
+  const stored = withRouteFallbacks(withSocketGuard(withContainer(known, { secrets, labels })));
+  return serviceDigests(view, stored)[1];
+}
+
+/** Whether a service outside the stack may have got one of the spec's host names since then. */
+function hasLostHost({ others }: Ownership, spec: ServiceSpec, sinceMs: number): boolean {
+  const hosts = hostsOf([{ spec }]);
+  return hostsOf(others.filter(({ meta }) => millisOf(meta.updatedAt) >= sinceMs)).some((other) =>
+    hosts.some((host) => coversHost(other, host)),
+  );
+}
+
+/** The spec that the token has replaced or removed under its lock, if `wanted` is that spec. */
+export function restoredBy(own: Ownership, wanted: ServiceSpec): ServiceSpec | undefined {
+  const { view, token } = own;
+  const record = replacedBy(view, token, wanted.annotations.name);
+  if (record?.spec === undefined) return undefined;
+  const spec = withNetworkTargets(record.spec, (name) => view.networks.byName(name)?.id ?? name);
+  const isSame = digestOf(view, spec) === digestOf(view, wanted);
+  return isSame && !hasLostHost(own, spec, millisOf(record.time)) ? spec : undefined;
+}
