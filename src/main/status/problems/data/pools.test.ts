@@ -42,6 +42,7 @@ test('[POOL9] a pool of any size is listed while it still has more than its rese
 test('[POOL9] a failed pool is not also called full, and holes and unused data are listed', () => {
   assert.equal(codesOf({ fault: 'not mounted', sizeBytes: 0, freeBytes: 0 }), 'pool-fault');
   assert.equal(codesOf({ unreservedBytes: 1, orphans: ['/a'] }), 'pool-unreserved,pool-orphans');
+  assert.equal(findingsOf({ orphans: ['/a'] })[0]?.command, 'skein node inspect --pretty db1');
 });
 
 test('[POOL11] a file pool is low only if it cannot grow, and the advice is then about its disk', () => {

@@ -77,6 +77,8 @@ async function mockEngine(t: TestContext, Labels = {}) {
     add,
     unmark: (name: string) => rmSync(join(root, name, MARKER_FILE)),
     names: () => readdirSync(root),
+    empty: (name: string) => rmSync(join(root, name, '_data', 'file')),
+    keeper,
   };
 }
 
@@ -120,6 +122,16 @@ test('[VAPI9] [VAPI11] a worker reports changes, and deletes only the data of th
   assert.deepEqual(names().toSorted(), ['replaced', 'taken']);
   session.abort();
   await following;
+});
+
+test('[VOL15] a worker reports whether a volume that it does not measure is empty', async (t) => {
+  const { keeper, add, unmark, empty } = await mockEngine(t);
+  const size = async () => (await keeper.answer({ op: 'list', withSizes: true })).volumes[0]?.bytes;
+  add('photos', '');
+  unmark('photos');
+  assert.equal(await size(), -1);
+  empty('photos');
+  assert.equal(await size(), 0);
 });
 
 test('[VAPI24] adopt names the file that a copy of an anonymous volume lacks', async (t) => {
