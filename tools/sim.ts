@@ -6,6 +6,7 @@
  * is the simulation of a leader and its workers, with `--outages` that of restarts and partitions, with
  * `--rebalancing` that of moves, with `--spread` that of the spread after updates,
  * with `--jobs` that of the features' jobs, with `--volumes` that of named volumes,
+ * with `--volume-life` that of a stack's volumes from their creation to their removal,
  * and with `--failover` that of their leases.
  */
 import { parseArgs } from 'node:util';
@@ -15,6 +16,7 @@ import { OUTAGE_BUGS } from '../test/sim/leader/outage-bugs.ts';
 import { LEADER_BUGS } from '../test/sim/leader/planted.ts';
 import { REBALANCING_BUGS } from '../test/sim/leader/rebalancing-bugs.ts';
 import { BUGS, plant } from '../test/sim/planted.ts';
+import { LIFE_BUGS } from '../test/sim/volumes/life/planted.ts';
 import { VOLUME_BUGS } from '../test/sim/volumes/planted.ts';
 
 const { values } = parseArgs({
@@ -25,6 +27,7 @@ const { values } = parseArgs({
     spread: { type: 'boolean', default: false },
     jobs: { type: 'boolean', default: false },
     volumes: { type: 'boolean', default: false },
+    'volume-life': { type: 'boolean', default: false },
     failover: { type: 'boolean', default: false },
     seed: { type: 'string' },
     seeds: { type: 'string', default: '100' },
@@ -46,6 +49,8 @@ function simulation() {
     return { bugs: JOB_BUGS, load: () => import('../test/sim/leader/jobs/simulation.ts') };
   if (values.volumes)
     return { bugs: VOLUME_BUGS, load: () => import('../test/sim/volumes/simulation.ts') };
+  if (values['volume-life'])
+    return { bugs: LIFE_BUGS, load: () => import('../test/sim/volumes/life/simulation.ts') };
   if (values.failover)
     return { bugs: FAILOVER_BUGS, load: () => import('../test/sim/failover/simulation.ts') };
   if (values.leader)
@@ -67,6 +72,7 @@ const flags = [
   values.spread ? ' --spread' : '',
   values.jobs ? ' --jobs' : '',
   values.volumes ? ' --volumes' : '',
+  values['volume-life'] ? ' --volume-life' : '',
   values.failover ? ' --failover' : '',
   values.plant === undefined ? '' : ` --plant ${values.plant}`,
   values['only-outcomes'] ? ' --only-outcomes' : '',

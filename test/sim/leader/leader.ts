@@ -3,6 +3,7 @@ import { NO_AUTHORITIES } from '../../../src/main/cluster/ca/testing/no-authorit
 import type { ControlContext } from '../../../src/main/orchestration/control/context.ts';
 import { controlHandlers } from '../../../src/main/orchestration/control/control.ts';
 import { operatorHandlers } from '../../../src/main/orchestration/control/operator.ts';
+import { runHandlers } from '../../../src/main/orchestration/control/runs.ts';
 import { Dispatcher } from '../../../src/main/orchestration/dispatcher/dispatcher.ts';
 import { Calls } from '../../../src/main/orchestration/dispatcher/testing/calls.ts';
 import {
@@ -24,6 +25,8 @@ import { refusal } from '../../../src/main/cluster/store/refusals.ts';
 import { TermStore } from '../../../src/main/cluster/store/term-store.ts';
 import type { Store } from '../../../src/main/cluster/store/transaction.ts';
 import { JobBoard } from '../../../src/main/workloads/volumes/moves/job-board.ts';
+import { NodeVolumes } from '../../../src/main/workloads/volumes/node-volumes.ts';
+import { sentDirectories } from '../../../src/main/orchestration/leader/volumes/sent-directories.ts';
 import type { Env } from '../../../src/shared/kit/env.ts';
 import type { Task } from '../../../src/shared/wire/gen/objects.ts';
 import { TaskState } from '../../../src/shared/wire/gen/types.ts';
@@ -67,7 +70,7 @@ export class SimulatedLeader {
   readonly volumeJobs: Calls<'VolumeJobs'>;
   readonly control: Calls<'Control'>;
   readonly operator: Calls<'Operator'>;
-  /** `Control` and `Operator`. */
+  /** `Control`, `Operator` and `Runs`. */
   readonly services: readonly Implementation[];
   /** Those of each term. */
   jobs: (term: JobTerm) => readonly Job[] = () => [];
@@ -86,6 +89,7 @@ export class SimulatedLeader {
   /** What serves term after term. */
   readonly #served: TermStore;
   readonly #threads = new Map<Thread, Breakable>();
+  #nodeVolumes: NodeVolumes | undefined;
   #failsNextCreation = false;
   /** From the moment in which leadership was gained until it is lost. */
   #granted: TermStore | undefined;
@@ -131,6 +135,7 @@ export class SimulatedLeader {
     this.services = [
       implement('Control', controlHandlers(context)),
       implement('Operator', operatorHandlers(context)),
+      implement('Runs', runHandlers(context)),
     ];
     this.control = new Calls('Control', this.services);
     this.operator = new Calls('Operator', this.services);
@@ -138,6 +143,13 @@ export class SimulatedLeader {
 
   readonly storageOf: StorageOf = (nodeId, name) =>
     this.inventories.get(nodeId)?.(name) ?? VolumeStorage.UNCHANGED;
+
+  /** Lets nodes report their volumes. Call it before the first term. Returns the context of the volumes API. */
+  acceptVolumeReports() {
+    const nodes = (this.#nodeVolumes = new NodeVolumes(this.#served, this.#env, this.#log));
+    this.inventory = nodes;
+    return { store: this.store, env: this.#env, nodes, reports: this.#jobBoard };
+  }
 
   get reports(): JobBoard {
     return this.#jobBoard;
@@ -227,7 +239,8 @@ export class SimulatedLeader {
     };
     const early = { placement, allocation: allocation.drafts, limits: FEW_DRAFTS };
     const controllers = controllersOf(leading, work, undefined, early);
-    const all = [...controllers, allocation, placement, nodes];
+    const sent = this.#nodeVolumes ? [sentDirectories(leading, this.#nodeVolumes, work)] : [];
+    const all = [...controllers, ...sent, allocation, placement, nodes];
     loop.start(
       all.map((controller) => watchedController(controller, this.#onCreate)),
       this.jobs({ ...leading, signal: loop.signal }),
@@ -235,6 +248,7 @@ export class SimulatedLeader {
     await loop.open();
     // Leadership may have been lost meanwhile.
     if (store.signal.aborted) return;
+    this.#nodeVolumes?.start();
     this.#jobBoard.start();
     this.#dispatcher.start(nodes);
   }
@@ -243,6 +257,7 @@ export class SimulatedLeader {
     const term = this.#term;
     this.#term = undefined;
     this.#jobBoard.stop();
+    this.#nodeVolumes?.stop();
     this.leases.stop();
     await this.#dispatcher.stop(false);
     await term?.loop.close();

@@ -43,6 +43,7 @@ const RIGHTS: Readonly<Record<string, Rights>> = {
   'replaced specs': {},
   'volume moves': {},
   'bind mounts': {},
+  'sent directories': { task: ['desiredState'] },
   'anonymous volumes': {},
   constraints: { takes: (from, to) => from >= ASSIGNED && to === REJECTED },
   groups: { takes: (from, to) => from >= ASSIGNED && to === REJECTED },

@@ -64,6 +64,12 @@ export class SimulatedEngine {
   stopMs = 3000;
   /** Whether a task's container runs without ever becoming ready. */
   staysStarting: (task: Task) => boolean = () => false;
+  /** How far the host's clock is off. */
+  clockErrorMs = 0;
+  /** An assigned task as its container has it, such as with the volumes of its image. */
+  amend: (task: Task) => Task = (task) => task;
+  /** Called when a mount has created its volume. */
+  onCreate: (mount: Mount) => void = () => undefined;
   readonly #around: EngineContext;
   #created = 0;
   #hasDiskFailed = false;
@@ -77,6 +83,11 @@ export class SimulatedEngine {
 
   get running(): Container[] {
     return [...this.containers.values()].filter(({ isRunning }) => isRunning);
+  }
+
+  /** By the host's clock. */
+  get nowMs(): number {
+    return this.#around.world.time.nowMs() + this.clockErrorMs;
   }
 
   get hasDiskFailed(): boolean {
@@ -180,7 +191,7 @@ export class SimulatedEngine {
     const removed = new Set(type === AssignmentsMessageType.COMPLETE ? this.containers.keys() : []);
     for (const { assignment, action } of changes) {
       if (assignment?.item?.case !== 'task') continue;
-      const task = assignment.item.value;
+      const task = this.amend(assignment.item.value);
       if (action === AssignmentChangeAssignmentAction.REMOVE) {
         removed.add(task.id);
         continue;
@@ -242,7 +253,8 @@ export class SimulatedEngine {
     if (runtime?.case === 'container' && runtime.value.image === 'missing') {
       return this.#set(container, TaskState.REJECTED, 'No such image: missing');
     }
-    for (const { source, volumeOptions } of mountsOf(container.task)) {
+    for (const mount of mountsOf(container.task)) {
+      const { source, volumeOptions } = mount;
       if (this.volumes.has(source)) continue;
       const option = Object.keys(volumeOptions?.driverConfig?.options ?? {}).find(
         (key) => !['type', 'o', 'device'].includes(key),
@@ -252,6 +264,7 @@ export class SimulatedEngine {
         return this.#set(container, TaskState.REJECTED, err);
       }
       this.volumes.set(source, `${this.id}#${(this.#created += 1)}`);
+      this.onCreate(mount);
     }
     this.#set(container, TaskState.READY);
   }
@@ -264,7 +277,7 @@ export class SimulatedEngine {
       state === TaskState.RUNNING
         ? ({ case: 'container', value: { containerId: task.id } } as const)
         : status.runtimeStatus;
-    const timestamp = timestampOf(world.time.nowMs());
+    const timestamp = timestampOf(this.nowMs);
     container.status = TaskStatus.create({ state, err, timestamp, runtimeStatus });
     this.#report(container);
   }

@@ -58,6 +58,8 @@ const filledOf = ({ recordId }: JobVolume) => ({ recordId, bytes: 1, dataAt: und
 export class JobRunner {
   readonly engine: SimulatedEngine;
   readonly directories = new Map<string, Directory>();
+  /** By volume: which record's data it holds. */
+  readonly markers = new Map<string, { readonly recordId: string; readonly epoch: number }>();
   /** The names of the volumes and directories in its pool. */
   readonly pooled = new Set<string>();
   abilities = VolumeAbilities.create({
@@ -87,7 +89,6 @@ export class JobRunner {
   readonly seen: VolumeJob[] = [];
   readonly #cluster: VolumeCluster;
   readonly #peers: ReadonlyMap<string, JobRunner>;
-  readonly #epochs = new Map<string, number>();
   #leaseVersions = '';
   #jobs = new Map<string, Running>();
   #report: () => void = () => undefined;
@@ -270,7 +271,7 @@ export class JobRunner {
     if (kind === 'setAside' && job.volumes.some(({ name }) => this.isWriting(name))) return;
     for (const volume of job.volumes) {
       if (kind === 'discard') this.directories.delete(keyOf(volume.name, volume.directory));
-      if (kind === 'setAside' && (this.#epochs.get(volume.name) ?? 0) < volume.epoch)
+      if (kind === 'setAside' && this.#isOutdated(volume))
         this.#setAside(volume.name, volume.directory);
       if (kind === 'swap') this.#swap(volume);
     }
@@ -323,6 +324,11 @@ export class JobRunner {
     });
   }
 
+  #isOutdated({ name, recordId, epoch }: JobVolume): boolean {
+    const marker = this.markers.get(name);
+    return marker === undefined || (marker.recordId === recordId && marker.epoch < epoch);
+  }
+
   #setAside(name: string, directory: string): void {
     const data = this.engine.volumes.get(name);
     if (data === undefined) return;
@@ -330,10 +336,12 @@ export class JobRunner {
     this.directories.set(keyOf(name, directory), { data });
     this.#place(keyOf(name, directory), this.pooled.delete(name));
     this.engine.volumes.delete(name);
+    this.markers.delete(name);
   }
 
-  #swap({ name, directory, asideDirectory, epoch }: JobVolume): void {
-    if (this.#epochs.get(name) === epoch) return;
+  #swap({ name, recordId, directory, asideDirectory, epoch }: JobVolume): void {
+    const marker = this.markers.get(name);
+    if (marker?.recordId === recordId && marker.epoch === epoch) return;
     const { data = TORN } = this.directories.get(keyOf(name, directory)) ?? {};
     assert.notEqual(data, TORN, `${this.engine.id} swaps in incomplete data`);
     // As a real node does, it stops a further replica that has begun a volume of its own here meanwhile.
@@ -343,7 +351,7 @@ export class JobRunner {
     this.engine.volumes.set(name, data);
     this.#place(name, this.pooled.delete(keyOf(name, directory)));
     this.directories.delete(keyOf(name, directory));
-    this.#epochs.set(name, epoch);
+    this.markers.set(name, { recordId, epoch });
   }
 
   /** What the sender has for this job now; undefined if it is dead or does not have the job. */
@@ -373,7 +381,7 @@ export class JobRunner {
       return;
     }
     if (running.payload === undefined)
-      end(running, { capturedAt: timestampOf(this.#cluster.world.time.nowMs()) });
+      end(running, { capturedAt: timestampOf(this.engine.nowMs) });
     const payload = (running.payload ??= offer);
     const isDone = (running.ticks += 1) >= this.jobTicks;
     if (isDone)

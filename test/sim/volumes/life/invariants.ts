@@ -1,0 +1,210 @@
+/**
+ * The two invariants, judged from the disks and from what commands and problems have said:
+ * no task starts on empty or older data while newer data exists, and no data disappears.
+ */
+import assert from 'node:assert/strict';
+import type { Found } from '../../../../src/main/status/problems/source.ts';
+import type { World } from '../../world.ts';
+import { type Container, mountsOf } from '../engine.ts';
+import type { Host, Place } from './host.ts';
+import type { Part, Project } from './project.ts';
+import type { Write, Writes } from './writes.ts';
+
+/** How long a problem may take to say that a task has started without its data. */
+const PROBLEM_MS = 60_000;
+const LOSS_CODES: ReadonlySet<string> = new Set(['data-lost', 'data-left-behind', 'data-split']);
+
+/** What a command has said about a volume's writes. It also holds for those that are made while it is carried out. */
+export type Statement = {
+  readonly part: Part;
+  /** Whether the tasks will not see the write. */
+  readonly covers: (write: Write) => boolean;
+  /** Whether those writes will also be deleted. */
+  readonly deletes?: boolean;
+  /** The data that the tasks will get instead. */
+  readonly chosen?: string | undefined;
+  readonly isCarriedOut: () => boolean;
+};
+
+type Around = {
+  readonly world: World;
+  readonly project: Project;
+  readonly writes: Writes;
+  readonly hosts: readonly Host[];
+  /** The data in the backup target. */
+  readonly backups: () => readonly string[];
+  readonly count: (what: string) => void;
+};
+
+/** A start without the newest data, which no command has announced. */
+type Suspicion = { readonly part: Part; readonly text: string; readonly untilMs: number };
+
+const titleOf = ({ host, name, directory }: Place): string =>
+  `${name.slice(0, 20)}${directory && `.skein-${directory}`} on ${host.id}`;
+
+const rangeOf = (writes: readonly Write[]): string =>
+  writes.length === 1
+    ? `write ${writes[0]?.mark}`
+    : `${writes.length} writes (${writes[0]?.mark} to ${writes.at(-1)?.mark})`;
+
+export class Invariants {
+  readonly #around: Around;
+  readonly #statements = new Set<Statement>();
+  /** The containers that still write to data that was given up, such as on a node that is cut off. */
+  readonly #stale = new WeakMap<Container, { readonly deletes: boolean }>();
+  #suspicions: Suspicion[] = [];
+  /** At the last check. */
+  #places: readonly Place[] = [];
+
+  constructor(around: Around) {
+    this.#around = around;
+  }
+
+  get places(): Place[] {
+    return this.#around.hosts.flatMap(({ places }) => places);
+  }
+
+  get awaitsProblem(): boolean {
+    return this.#suspicions.length > 0;
+  }
+
+  /** Returns a function that withdraws the statement, for a command that was refused. */
+  note(statement: Statement): () => void {
+    this.#statements.add(statement);
+    return () => void this.#statements.delete(statement);
+  }
+
+  write(host: Host, container: Container): void {
+    const { world, project, writes } = this.#around;
+    const part = project.partOf(container.task.serviceAnnotations.name);
+    const [mount] = mountsOf(container.task);
+    if (part === undefined || mount === undefined || mount.readonly || part.isQuiet) return;
+    const { volumes } = host.engine;
+    const write = writes.add(part, mount.source, volumes.get(mount.source), world.time.nowMs());
+    const stale = this.#stale.get(container);
+    write.isGivenUp = stale !== undefined;
+    write.isDoomed = stale?.deletes === true;
+    volumes.set(mount.source, write.mark);
+  }
+
+  /** The first invariant. */
+  checkStart(host: Host, { task }: Container): void {
+    const { world, project, writes, backups, count } = this.#around;
+    const service = task.serviceAnnotations.name;
+    const part = project.partOf(service);
+    const [mount] = mountsOf(task);
+    if (part === undefined || mount === undefined) return;
+    this.checkDisks();
+    const data = host.engine.volumes.get(mount.source);
+    const found = writes.in(data);
+    world.note(`${service} starts on ${host.id} with ${data}`);
+    const existing = writes.in(...this.#places.map((place) => place.data), ...backups());
+    const lacking = writes.of(part).filter((write) => existing.has(write) && !found.has(write));
+    const missed = lacking.filter((write) => !this.#isGivenUp(write));
+    if (lacking.length > 0) count('a start without writes that were given up');
+    if (missed.length > 0) {
+      const newest = missed.at(-1) ?? assert.fail();
+      const holders = this.#places.filter((place) => writes.in(place.data).has(newest));
+      const text =
+        `${service} starts on ${host.id} with ${found.size === 0 ? 'empty' : 'older'} data (${part.kind}): it lacks ` +
+        `${rangeOf(missed)}, which ${holders.map(titleOf).join(', ') || 'a backup'} has`;
+      world.note(`suspicious: ${text}`);
+      this.#suspicions.push({ part, text, untilMs: world.nowMs + PROBLEM_MS });
+      for (const write of missed) write.isGivenUp = true;
+      this.#markStale(part, false, (other) => other !== host);
+    }
+    this.#returnTo(found);
+  }
+
+  /** Fails unless a problem soon names each start without the newest data. */
+  checkProblems(problems: readonly Found[]): void {
+    const { world, project, count } = this.#around;
+    this.#suspicions = this.#suspicions.filter(({ part, text, untilMs }) => {
+      const problem = problems.find(
+        ({ code, name }) =>
+          LOSS_CODES.has(code) && (name === part.name || project.partOf(name) === part),
+      );
+      if (problem !== undefined) count(`a start that ${problem.code} explains (${part.kind})`);
+      else assert.ok(world.nowMs < untilMs, `${text}, and no command or problem has said so`);
+      return problem === undefined;
+    });
+  }
+
+  /** The second invariant. */
+  checkDisks(): void {
+    const { writes, count } = this.#around;
+    this.#closeStatements();
+    const [before, now] = [this.#places, this.places];
+    this.#places = now;
+    const isKept = ({ data }: Place): boolean => {
+      const last = writes.lastIn(data);
+      return !last || now.some((each) => each.data === data || writes.lastIn(each.data)?.parent === last);
+    };
+    const changed = before.filter((place) => !isKept(place));
+    if (changed.length === 0) return;
+    const left = writes.in(...now.map(({ data }) => data));
+    for (const place of changed) {
+      const gone = [...writes.in(place.data).difference(left)].toReversed();
+      // The next copy replaces a standby's, also if a failover or restore has given up what that has.
+      const unsaid = gone.filter(
+        (write) => !this.#isDoomed(write) && !(place.isStandbyCopy && this.#isGivenUp(write)),
+      );
+      if (gone.length > 0) count('data is deleted as announced');
+      assert.ok(
+        unsaid.length === 0,
+        `${rangeOf(unsaid)} disappeared with ${titleOf(place)} (${unsaid[0]?.part.kind}), and no command has said so`,
+      );
+    }
+  }
+
+  /** For a fault that destroys data by itself. */
+  excuse(destroy: () => void): void {
+    this.checkDisks();
+    destroy();
+    this.#places = this.places;
+  }
+
+  #isGivenUp(write: Write): boolean {
+    return write.isGivenUp || this.#statementsOn(write).length > 0;
+  }
+
+  #isDoomed(write: Write): boolean {
+    return write.isDoomed || this.#statementsOn(write).some(({ deletes }) => deletes);
+  }
+
+  #statementsOn(write: Write): Statement[] {
+    return [...this.#statements].filter(({ part, covers }) => part === write.part && covers(write));
+  }
+
+  /** Tasks have this data again, so later ones must find it. */
+  #returnTo(found: ReadonlySet<Write>): void {
+    for (const write of found) {
+      if (write.isGivenUp) write.sinceMs = this.#around.world.time.nowMs();
+      write.isGivenUp = false;
+    }
+  }
+
+  #markStale(part: Part, deletes: boolean, isMeant: (host: Host) => boolean): void {
+    const { project, hosts } = this.#around;
+    for (const container of hosts.filter(isMeant).flatMap(({ engine }) => engine.running))
+      if (project.partOf(container.task.serviceAnnotations.name) === part)
+        this.#stale.set(container, { deletes: deletes || this.#stale.get(container)?.deletes === true });
+  }
+
+  #closeStatements(): void {
+    const { world, writes, hosts } = this.#around;
+    for (const statement of this.#statements) {
+      if (!statement.isCarriedOut()) continue;
+      const { part, covers, deletes = false, chosen } = statement;
+      this.#statements.delete(statement);
+      for (const write of writes.of(part).filter(covers)) {
+        write.isGivenUp = true;
+        write.isDoomed ||= deletes;
+      }
+      this.#markStale(part, deletes, ({ engine }) => engine.isCutOff);
+      if (!hosts.some(({ engine }) => engine.volumes.values().some((data) => data === chosen))) continue;
+      this.#returnTo(writes.in(chosen));
+      for (const write of writes.in(chosen)) write.sinceMs = world.time.nowMs();
+    }
+  }
+}

@@ -1,0 +1,149 @@
+/** The Compose file of stack `shop`, as a user changes it over time. */
+import assert from 'node:assert/strict';
+import type { DesiredStack } from '../../../../src/shared/client/deploy/steps.ts';
+import {
+  DEFAULT_ORIGIN,
+  DIRECTORY_ORIGIN_LABEL,
+  originText,
+} from '../../../../src/shared/model/data/sent-archives.ts';
+import { containerOf, withContainer, withTask } from '../../../../src/shared/spec/edit.ts';
+import { readStack } from '../../../../src/shared/stack/in-memory.ts';
+import type { ServiceSpec } from '../../../../src/shared/wire/gen/specs.ts';
+import { Mount, MountType } from '../../../../src/shared/wire/gen/types.ts';
+import type { Choices } from '../../leader/choices.ts';
+
+export const STACK = 'shop';
+export const STACK_LABEL = 'com.docker.stack.namespace';
+export const TARGET = '/data';
+
+export const KINDS = [
+  'own',
+  'external',
+  'made by hand',
+  'with options',
+  "an image's VOLUME",
+  'a sent directory',
+] as const;
+export type Kind = (typeof KINDS)[number];
+
+export const USERS = ['writer', 'reader', 'job', 'run'] as const;
+export type User = (typeof USERS)[number];
+
+/** One volume of the application, with the services that use it. */
+export class Part {
+  readonly key: string;
+  readonly kind: Kind;
+  /** The services in the file. A run needs none. */
+  users: readonly User[] = [];
+  /** Whether the file declares the stack's own volume as external, to protect it. */
+  isProtected = false;
+  /** Whether its writers have nothing to write. */
+  isQuiet = false;
+
+  constructor(key: string, kind: Kind) {
+    this.key = key;
+    this.kind = kind;
+  }
+
+  /** An image's volume has a random name instead. */
+  get name(): string {
+    if (this.kind === 'a sent directory') return `${STACK}_dir-${this.key}`;
+    return this.#isForeign ? this.key : `${STACK}_${this.key}`;
+  }
+
+  /** Whether a user has created and filled it before the first deploy. */
+  get isMadeByHand(): boolean {
+    return this.#isForeign || this.kind === 'made by hand';
+  }
+
+  get #isForeign(): boolean {
+    return this.kind === 'external' || this.kind === 'with options';
+  }
+
+  /** Only one service can reach an image's volume, and a directory without a writer is no volume. */
+  drawUsers(random: Choices): void {
+    const withWriter: User[][] = [['writer'], ['writer', 'reader'], ['writer', 'job']];
+    const without: User[][] = [['reader'], ['reader', 'job'], ['job']];
+    if (this.kind === "an image's VOLUME") this.users = ['writer'];
+    else if (this.kind === 'a sent directory') this.users = random.pick(withWriter);
+    else this.users = random.pick([...withWriter, ...without, ['reader']]);
+  }
+
+  serviceOf(user: User, tag: string): object {
+    if (this.kind === "an image's VOLUME") return { image: `with-volume:${tag}`, restart: 'always' };
+    const source = this.kind === 'a sent directory' ? `./${this.key}` : this.key;
+    return {
+      image: `${user}:${tag}`,
+      volumes: [`${source}:${TARGET}${user === 'reader' ? ':ro' : ''}`],
+      ...(user === 'job' ? { deploy: { mode: 'replicated-job' } } : { restart: 'always' }),
+    };
+  }
+
+  get declaration(): object {
+    return this.#isForeign || this.isProtected ? { external: true, name: this.name } : {};
+  }
+}
+
+/** Replaces a relative bind mount with its volume, as the CLI does when it has read the directory. */
+function withSentDirectories(spec: ServiceSpec): ServiceSpec {
+  const labels = { [STACK_LABEL]: STACK, [DIRECTORY_ORIGIN_LABEL]: originText(DEFAULT_ORIGIN) };
+  const mounts = containerOf(spec).mounts.map((mount) => {
+    const { type, source, target, readonly } = mount;
+    if (type !== MountType.BIND) return mount;
+    return Mount.create({
+      type: MountType.VOLUME,
+      source: `${STACK}_dir-${source.slice(1)}`,
+      target,
+      readonly,
+      volumeOptions: { nocopy: readonly, labels },
+    });
+  });
+  return withContainer(spec, { mounts });
+}
+
+export class Project {
+  readonly parts: readonly [Part, Part, Part];
+  /** The stack's own volume that a release adds while a removal waits for its answer. */
+  readonly late = new Part('late', 'own');
+  #version = 0;
+
+  constructor(random: Choices) {
+    const draw = (key: string): Part => new Part(key, random.pick(['own', ...KINDS]));
+    this.parts = [draw('a'), draw('b'), this.late];
+    for (const part of this.parts.slice(0, 2)) {
+      part.drawUsers(random);
+      part.isQuiet = part.kind === 'a sent directory' && random.chance(60);
+    }
+  }
+
+  /** Of a service or of a run of it. */
+  partOf(service: string): Part | undefined {
+    const [, key] = /^shop_(?:writer|reader|job|run)-([a-z]+)/.exec(service) ?? [];
+    return this.parts.find((part) => part.key === key);
+  }
+
+  /** New images for all services. @param crashes whether the service without data exits after its start */
+  nextRelease(crashes = false): DesiredStack {
+    const tag = String((this.#version += 1));
+    const services = this.parts.flatMap((part) =>
+      part.users.map((user) => [`${user}-${part.key}`, part.serviceOf(user, tag)]),
+    );
+    const web = { image: `web:${crashes ? `crash-${tag}` : tag}`, restart: 'always' };
+    return this.#read({ ...Object.fromEntries(services), web });
+  }
+
+  /** A stack with only a tool that mounts the volume, as from a profile. */
+  toolFor(part: Part): DesiredStack {
+    assert.notEqual(part.kind, "an image's VOLUME");
+    return this.#read({ [`run-${part.key}`]: part.serviceOf('run', '1') });
+  }
+
+  #read(services: object): DesiredStack {
+    const volumes = Object.fromEntries(this.parts.map((part) => [part.key, part.declaration]));
+    const files = { 'compose.yaml': JSON.stringify({ services, volumes }) };
+    const stack = readStack({ name: STACK, files });
+    // The simulated engines have no network drivers.
+    const specs = stack.services.map((spec) => withTask(withSentDirectories(spec), { networks: [] }));
+    return { ...stack, networks: [], services: specs };
+  }
+}
