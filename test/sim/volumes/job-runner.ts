@@ -380,8 +380,7 @@ export class JobRunner {
         end(running, { state: FAILED, error: 'connection lost' });
       return;
     }
-    if (running.payload === undefined)
-      end(running, { capturedAt: timestampOf(this.engine.nowMs) });
+    if (running.payload === undefined) end(running, { capturedAt: timestampOf(this.engine.nowMs) });
     const payload = (running.payload ??= offer);
     const isDone = (running.ticks += 1) >= this.jobTicks;
     if (isDone)

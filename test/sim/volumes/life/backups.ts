@@ -150,7 +150,9 @@ export class BackupTarget {
         const request = NodeBackupRequest.create(init);
         const capture: Capture = { request, tags: Promise.withResolvers(), data: [] };
         this.#captures.set(request.barrierId, capture);
-        options?.signal?.addEventListener('abort', () => capture.tags.reject(new Error('canceled')));
+        options?.signal?.addEventListener('abort', () =>
+          capture.tags.reject(new Error('canceled')),
+        );
         const tags = await capture.tags.promise;
         await reach();
         return this.#store(engine, capture, tags);

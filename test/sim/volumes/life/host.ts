@@ -211,7 +211,9 @@ export class Host {
   #complete(order: VolumeOrder): void {
     const { world, nodeVolumes } = this.#manager;
     const answer = (outcome: object): void =>
-      void nodeVolumes.ask(this.id, 'CompleteOrder', { ...outcome, id: order.id }).catch(world.fail);
+      void nodeVolumes
+        .ask(this.id, 'CompleteOrder', { ...outcome, id: order.id })
+        .catch(world.fail);
     world.after(world.upTo(1000), () => {
       if (!this.engine.isCutOff) return answer(this.#carryOut(order));
       world.after(ORDER_TIMEOUT_MS, () => answer({ error: 'the node did not respond' }));

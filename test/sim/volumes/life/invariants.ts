@@ -138,7 +138,9 @@ export class Invariants {
     this.#places = now;
     const isKept = ({ data }: Place): boolean => {
       const last = writes.lastIn(data);
-      return !last || now.some((each) => each.data === data || writes.lastIn(each.data)?.parent === last);
+      return (
+        !last || now.some((each) => each.data === data || writes.lastIn(each.data)?.parent === last)
+      );
     };
     const changed = before.filter((place) => !isKept(place));
     if (changed.length === 0) return;
@@ -188,7 +190,9 @@ export class Invariants {
     const { project, hosts } = this.#around;
     for (const container of hosts.filter(isMeant).flatMap(({ engine }) => engine.running))
       if (project.partOf(container.task.serviceAnnotations.name) === part)
-        this.#stale.set(container, { deletes: deletes || this.#stale.get(container)?.deletes === true });
+        this.#stale.set(container, {
+          deletes: deletes || this.#stale.get(container)?.deletes === true,
+        });
   }
 
   #closeStatements(): void {
@@ -202,7 +206,8 @@ export class Invariants {
         write.isDoomed ||= deletes;
       }
       this.#markStale(part, deletes, ({ engine }) => engine.isCutOff);
-      if (!hosts.some(({ engine }) => engine.volumes.values().some((data) => data === chosen))) continue;
+      if (!hosts.some(({ engine }) => engine.volumes.values().some((data) => data === chosen)))
+        continue;
       this.#returnTo(writes.in(chosen));
       for (const write of writes.in(chosen)) write.sinceMs = world.time.nowMs();
     }

@@ -14,6 +14,7 @@ import { releaseJudge } from '../../../../src/main/workloads/releases/judge.ts';
 import { lock, unlock } from '../../../../src/main/workloads/releases/locks.ts';
 import * as releases from '../../../../src/main/workloads/releases/service.ts';
 import { consequencesService } from '../../../../src/main/workloads/volumes/consequences.ts';
+import { reportsOf } from '../../../../src/main/workloads/volumes/locate.ts';
 import { mountsService } from '../../../../src/main/workloads/volumes/node-data/service.ts';
 import { volumesService } from '../../../../src/main/workloads/volumes/service.ts';
 import { wayBack } from '../../../../src/main/workloads/volumes/way-back.ts';
@@ -92,7 +93,11 @@ export class Manager {
   async problems(): Promise<readonly Found[]> {
     const { store, env } = this.#context;
     const context = { ...env, store, turns: this.world.time.turns, call: this.#call };
-    const sources = [new VolumeProblems(context), leftAnonymousVolumes(context), splitData(context)];
+    const sources = [
+      new VolumeProblems(context),
+      leftAnonymousVolumes(context),
+      splitData(context),
+    ];
     const found: Found[] = [];
     for (const source of sources) found.push(...(await source.read()).found);
     return found;
@@ -100,7 +105,7 @@ export class Manager {
 
   #releases(): Implementation {
     const { store, env } = this.#context;
-    const context = { store, env, hasImage: () => true };
+    const context = { store, env, hasImage: () => true, reportsOf };
     const backupsOf = (stack: string) => this.client.backups.ListBackups({ stack });
     // `withStackLock` renews in real time.
     const renew = (request: LockStackRequest): void =>

@@ -70,7 +70,8 @@ export class Part {
   }
 
   serviceOf(user: User, tag: string): object {
-    if (this.kind === "an image's VOLUME") return { image: `with-volume:${tag}`, restart: 'always' };
+    if (this.kind === "an image's VOLUME")
+      return { image: `with-volume:${tag}`, restart: 'always' };
     const source = this.kind === 'a sent directory' ? `./${this.key}` : this.key;
     return {
       image: `${user}:${tag}`,
@@ -143,7 +144,9 @@ export class Project {
     const files = { 'compose.yaml': JSON.stringify({ services, volumes }) };
     const stack = readStack({ name: STACK, files });
     // The simulated engines have no network drivers.
-    const specs = stack.services.map((spec) => withTask(withSentDirectories(spec), { networks: [] }));
+    const specs = stack.services.map((spec) =>
+      withTask(withSentDirectories(spec), { networks: [] }),
+    );
     return { ...stack, networks: [], services: specs };
   }
 }

@@ -184,7 +184,8 @@ class Run {
     await world.pause(DOWN_MS);
     if (random.chance(30)) this.#disturb();
     for (const volume of await user.volumes())
-      if (isLost(volume) && random.chance(85)) await this.#try('a failover', () => user.failOver(volume));
+      if (isLost(volume) && random.chance(85))
+        await this.#try('a failover', () => user.failOver(volume));
     await world.pause(random.pick([0, 15_000, 15_000]));
     return true;
   }
@@ -228,7 +229,8 @@ class Run {
       const { users } = part;
       part.users = [];
       await user.deploy().finally(() => (part.users = users));
-      if (this.#random.chance(40)) await this.#try('stack rm --volumes', () => this.#removeWithData());
+      if (this.#random.chance(40))
+        await this.#try('stack rm --volumes', () => this.#removeWithData());
     },
     'an undo': () => this.#undo(this.#random.chance(40)),
     'a rollback': () => this.#life.user.rollBack(),

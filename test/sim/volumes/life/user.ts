@@ -119,7 +119,10 @@ export class User {
     for (const point of restorePoints(backups)) {
       const made = this.#points.find((ids) => point.backups.some(({ id }) => ids.includes(id)));
       if (point.stack !== STACK || made?.every((id) => stored.includes(id)) !== true) continue;
-      assert.ok(point.isComplete, `restore point ${point.id} was complete, and is listed without a part`);
+      assert.ok(
+        point.isComplete,
+        `restore point ${point.id} was complete, and is listed without a part`,
+      );
     }
   }
 
@@ -140,7 +143,8 @@ export class User {
     const ageMs = world.time.nowMs() - statedMs;
     world.note(`failover of ${names.join()} to the copy on ${source?.nodeId}, ${ageMs} ms old`);
     const isUp = (nodeId: string): boolean =>
-      cluster.stage.store.view((view) => view.nodes.get(nodeId))?.status.state === NodeStatusState.READY;
+      cluster.stage.store.view((view) => view.nodes.get(nodeId))?.status.state ===
+      NodeStatusState.READY;
     const copies = invariants.places.filter((place) => place.isStandbyCopy && isUp(place.host.id));
     const copied = writes.in(...copies.map(({ data }) => data));
     // A wrong clock makes the stated time wrong, but the command still promises the newest copy.
@@ -186,10 +190,18 @@ export class User {
     this.#life.world.note(`the removal lists ${plan.volumes.join() || 'nothing'}`);
     const names = plan.volumes.filter((name) => !this.#external.has(name));
     await beforeAnswer();
-    await this.#announce(this.#about(names, { covers: this.#isIn(names), deletes: true }), async () => {
-      const { notes, left } = await removeStackWithData(this.#client, STACK, plan.volumes, OPTIONS);
-      for (const text of [...notes, ...left]) this.#life.world.note(`removal: ${text}`);
-    });
+    await this.#announce(
+      this.#about(names, { covers: this.#isIn(names), deletes: true }),
+      async () => {
+        const { notes, left } = await removeStackWithData(
+          this.#client,
+          STACK,
+          plan.volumes,
+          OPTIONS,
+        );
+        for (const text of [...notes, ...left]) this.#life.world.note(`removal: ${text}`);
+      },
+    );
   }
 
   #dataIn(name: string, directory: string, nodeId: string | undefined): string | undefined {
