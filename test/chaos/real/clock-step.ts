@@ -50,22 +50,22 @@ export const CLOCK_FAILOVER: Operation = {
   needsThreeManagers: true,
   async run(scene) {
     const { step, cluster, host, peer } = scene;
-    const home = host === step.before.database ? peer : host;
-    const [manager] = cluster.others(home);
+    if (host === step.before.database)
+      await step.command(peer, 'volume', 'move', VOLUME, peer.name);
     await stepClock(scene);
     // The backup and the move's source both get a later date than the copy, and have older data.
-    await step.command(manager, 'backup', 'create', VOLUME);
-    await step.command(manager, 'volume', 'move', VOLUME, home.name);
+    await step.command(peer, 'backup', 'create', VOLUME);
+    await step.command(peer, 'volume', 'move', VOLUME, host.name);
     await awaitCopyOf(scene, await placeOrder(scene));
     // The loss of this order shows a stated time that is too late.
     await placeOrder(scene);
     const before = await ordersInDatabase(cluster);
     const earlier = cluster.seen.orders.filter(({ item }) => before.has(item));
 
-    await step.inject(FAULTS['power-cut'], home, async () => {
-      await awaitDown(cluster, home, manager);
+    await step.inject(FAULTS['power-cut'], host, async () => {
+      await awaitDown(cluster, host, peer);
       const standby = await readStandby(cluster);
-      const result = await step.attempt(manager, ['volume', 'failover', '--yes', VOLUME]);
+      const result = await step.attempt(peer, ['volume', 'failover', '--yes', VOLUME]);
       step.require(result, false);
       const assertTime = noteStatedTime({ step, earlier }, result);
       const stored = await ordersInDatabase(cluster);
