@@ -2,6 +2,7 @@
  * Each object table's schema: its codec, its field numbers in log entries and snapshots, and its
  * indices. An index is declared once, here, and `IndexedSet` maintains it.
  */
+import { hostIdOf } from '../../../shared/model/nodes/plugins.ts';
 import { heldPorts, holderKey } from '../../../shared/model/checks/conflict-checks.ts';
 import { needsOf } from '../../../shared/model/depends-on.ts';
 import { awaitedJobs } from '../../../shared/model/services/releases.ts';
@@ -108,6 +109,12 @@ const NODE: SchemaOf<'node'> = {
   indices: {
     joining: { keys: ({ description }) => (description === undefined ? ['true'] : []) },
     role: { keys: (node) => [String(node.role)] },
+    host: {
+      keys: (node) => {
+        const host = hostIdOf(node);
+        return host === undefined ? [] : [host];
+      },
+    },
     membership: { keys: (node) => [String(node.spec.membership)] },
   },
 };

@@ -49,7 +49,7 @@ export type Kind = ObjectKind | 'task';
  * decimal numbers.
  */
 export type IndexNames = {
-  readonly node: 'joining' | 'role' | 'membership';
+  readonly node: 'joining' | 'role' | 'membership' | 'host';
   readonly service: 'runtime' | 'network' | 'secret' | 'config' | 'port' | 'awaits' | 'route';
   readonly network: 'ingress';
   readonly cluster: never;

@@ -1,15 +1,15 @@
 /** Counts a service's running and desired tasks from rows, without decoding them. */
-import { isNodeDown, isUp } from '../../../shared/model/tasks/task-condition.ts';
+import { isUp } from '../../../shared/model/tasks/task-condition.ts';
 import type {
   ListServiceStatusesRequest,
   ListServiceStatusesResponse,
   ListServiceStatusesResponseServiceStatus,
 } from '../../../shared/wire/gen/control.ts';
-import type { Node } from '../../../shared/wire/gen/objects.ts';
 import { desiredAndCompleted } from '../leader/services/core/counts.ts';
 import type { Handlers } from '../../cluster/rpc/service.ts';
 import type { TaskRow, View } from '../../cluster/store/view.ts';
 import type { ControlContext } from './context.ts';
+import { downNodes } from './down-nodes.ts';
 
 type ServiceStatus = ListServiceStatusesResponseServiceStatus;
 
@@ -40,16 +40,6 @@ async function statuses(
     untilMs = performance.now() + TURN_MS;
   }
   return { statuses: counted };
-}
-
-/** Returns a task's node only if it is down, so that each node of a large service is judged once. */
-export function downNodes(view: View): (task: TaskRow) => Node | undefined {
-  const known = new Map<string, Node | undefined>();
-  const read = (id: string): Node | undefined => {
-    const node = view.nodes.get(id);
-    return isNodeDown(node) ? node : undefined;
-  };
-  return ({ nodeId }) => known.getOrInsertComputed(nodeId, read);
 }
 
 function status(view: View, serviceId: string): ServiceStatus {

@@ -1,5 +1,5 @@
 /** Builds the session message: the node, the managers, the network keys and the root CA (DSP13). */
-import { SessionMessage } from '../../../shared/wire/gen/dispatcher.ts';
+import type { SessionMessage } from '../../../shared/wire/gen/dispatcher.ts';
 import type { WeightedPeer } from '../../../shared/wire/gen/types.ts';
 import type { View } from '../../cluster/store/view.ts';
 
@@ -14,11 +14,12 @@ export function sessionMessage(
   managers: readonly WeightedPeer[],
 ): SessionMessage {
   const [cluster] = view.clusters.all();
-  return SessionMessage.create({
+  // `create` would copy the node, with every network that it is attached to.
+  return {
     sessionId,
     node: view.nodes.get(nodeId),
     managers,
     networkBootstrapKeys: cluster?.networkBootstrapKeys ?? [],
     rootCa: cluster?.rootCa.caCert ?? new Uint8Array(),
-  });
+  };
 }

@@ -14,7 +14,7 @@ import type { Node, Service } from '../../../shared/wire/gen/objects.ts';
 import type { Problem, ServiceCondition } from '../../../shared/wire/gen/problems.ts';
 import { NodeSpecAvailability } from '../../../shared/wire/gen/specs.ts';
 import { NodeRole, NodeStatusState, TaskState } from '../../../shared/wire/gen/types.ts';
-import { downNodes } from '../../orchestration/control/service-statuses.ts';
+import { downNodes } from '../../orchestration/control/down-nodes.ts';
 import { desiredAndCompleted } from '../../orchestration/leader/services/core/counts.ts';
 import type { Store } from '../../cluster/store/transaction.ts';
 import type { View } from '../../cluster/store/view.ts';

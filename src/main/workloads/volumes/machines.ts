@@ -1,30 +1,24 @@
 /** Which nodes share a Docker Engine, and so its volumes, as the workers of `skein up` do. */
-import { WeakCache } from '../../../shared/kit/weak-cache.ts';
-import { HOST_PLUGIN } from '../../../shared/model/nodes/plugins.ts';
+import { hostIdOf } from '../../../shared/model/nodes/plugins.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import type { View } from '../../cluster/store/view.ts';
 
 /** The address is part of it because cloned hosts can report the same engine id. */
-export function machineOf({ id, description, status }: Node): string {
-  const host = description?.engine?.plugins.find(({ type }) => type === HOST_PLUGIN)?.name;
-  return host === undefined ? id : `${host} ${status.addr}`;
+export function machineOf(node: Node): string {
+  const host = hostIdOf(node);
+  return host === undefined ? node.id : `${host} ${node.status.addr}`;
 }
 
-/** By edition of the table of nodes. */
-const machines = new WeakCache<object, ReadonlyMap<string, readonly Node[]>>();
-
-/** The nodes that have the same volumes as this one, itself included; none if it was removed. */
+/** The nodes that have the same volumes as this one, itself included, in order of ID; none if it was removed. */
 export function nodesOfMachine(view: View, nodeId: string): readonly Node[] {
   const node = view.nodes.get(nodeId);
   if (node === undefined) return [];
-  const machine = machineOf(node);
-  if (machine === nodeId) return [node];
-  let known = machines.get(view.nodes.edition);
-  if (known === undefined) {
-    known = Map.groupBy(view.nodes.all(), machineOf);
-    machines.set(view.nodes.edition, known);
-  }
-  return known.get(machine) ?? [node];
+  const host = hostIdOf(node);
+  if (host === undefined) return [node];
+  return view.nodes
+    .find('host', host)
+    .filter(({ status }) => status.addr === node.status.addr)
+    .toSorted((a, b) => (a.id < b.id ? -1 : 1));
 }
 
 export const isSameMachine = (view: View, nodeId: string, otherId: string): boolean =>

@@ -10,6 +10,11 @@ type Attachment = { readonly networkId: string; readonly host: string; readonly 
 
 const keyOf = (networkId: string, host: string): string => `${networkId}/${host}`;
 
+function without(all: readonly Attachment[], others: readonly Attachment[]): Attachment[] {
+  const byNetwork = Map.groupBy(others, ({ networkId }) => networkId);
+  return all.filter((one) => !byNetwork.get(one.networkId)?.some((other) => deepEqual(one, other)));
+}
+
 export class HostAttachments {
   readonly #byNode = new Map<string, readonly Attachment[]>();
   /** By network and host. Several nodes can share a host; the oldest address is first. */
@@ -27,8 +32,7 @@ export class HostAttachments {
     if (deepEqual(before, now)) return [];
     if (now.length > 0) this.#byNode.set(nodeId, now);
     else this.#byNode.delete(nodeId);
-    const removed = before.filter((old) => !now.some((one) => deepEqual(old, one)));
-    const added = now.filter((one) => !before.some((old) => deepEqual(old, one)));
+    const [removed, added] = [without(before, now), without(now, before)];
     for (const old of removed) {
       const key = keyOf(old.networkId, old.host);
       const addresses = this.#addresses.get(key);

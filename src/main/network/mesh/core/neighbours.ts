@@ -58,6 +58,7 @@ export class NeighbourIndex {
     const host = plugins.find(({ type }) => type === HOST_PLUGIN)?.name;
     const before = this.#hostOf.get(id);
     if (host === before) return false;
+    const hadNeighbours = this.#beside(id).length > 0;
     if (before !== undefined) {
       const nodes = this.#hosts.get(before);
       nodes?.delete(id);
@@ -68,7 +69,7 @@ export class NeighbourIndex {
       this.#hostOf.set(id, host);
       this.#hosts.set(host, (this.#hosts.get(host) ?? new Set()).add(id));
     }
-    return true;
+    return hadNeighbours || this.#beside(id).length > 0;
   }
 }
 

@@ -15,7 +15,7 @@ import type {
   PublishedPort,
   SubnetConfig,
 } from '../../../../shared/lanes/allocation.ts';
-import { type Network, NetworkAttachment, type Node } from '../../../../shared/wire/gen/objects.ts';
+import type { Network, NetworkAttachment, Node } from '../../../../shared/wire/gen/objects.ts';
 import { EndpointSpecResolutionMode, type ServiceSpec } from '../../../../shared/wire/gen/specs.ts';
 import {
   type IPAMConfig,
@@ -119,16 +119,16 @@ export function portsOf(ports: readonly PortConfig[]): PublishedPort[] {
 export const addressesIn = (text: string): readonly string[] =>
   text === '' ? [] : text.includes(',') ? text.split(',') : [text];
 
-/** A network attachment with the aliases and driver options from the task's spec. */
+/** A network attachment with the aliases and driver options from the task's spec. It shares `network`. */
 export function attachmentTo(
   network: Network,
   addresses: readonly string[],
   config?: NetworkAttachmentConfig,
 ): NetworkAttachment {
-  return NetworkAttachment.create({
+  return {
     network,
     addresses,
     aliases: config?.aliases ?? [],
     driverAttachmentOpts: config?.driverAttachmentOpts ?? {},
-  });
+  };
 }

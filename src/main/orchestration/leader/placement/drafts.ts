@@ -25,6 +25,8 @@ export class PlacementDrafts {
   readonly #parts: Parts;
   /** For each open reservation, the IDs of the nodes that have changed since it began. */
   readonly #changedNodes = new Set<Set<string>>();
+  /** The nodes that passed `#isAsKnown` at these editions of the table. */
+  #known = { head: {}, committed: {}, ids: new Set<string>() };
 
   constructor(parts: Parts) {
     this.#parts = parts;
@@ -60,11 +62,12 @@ export class PlacementDrafts {
       claim: (head, drafts) => {
         // The image may have turned out to have volumes.
         if (withVolumes.mayBePinned(model)) return [];
-        let last = { nodeId: '', isValid: false };
+        const known = this.#knownNodes(head);
         return drafts.filter(({ id, nodeId }) => {
-          if (nodeId !== last.nodeId)
-            last = { nodeId, isValid: !changedNodes.has(nodeId) && this.#isAsKnown(head, nodeId) };
-          return last.isValid && networks.claimDraft(id, needs, nodeId);
+          if (changedNodes.has(nodeId)) return false;
+          if (!known.has(nodeId) && !this.#isAsKnown(head, nodeId)) return false;
+          known.add(nodeId);
+          return networks.claimDraft(id, needs, nodeId);
         });
       },
       end: (unused) => {
@@ -73,6 +76,14 @@ export class PlacementDrafts {
         this.#release(unused);
       },
     };
+  }
+
+  /** The nodes that need no further check, because no node has changed since they passed it. */
+  #knownNodes({ nodes: { edition: head } }: View): Set<string> {
+    const committed = this.#parts.store.view((view) => view.nodes.edition);
+    if (this.#known.head !== head || this.#known.committed !== committed)
+      this.#known = { head, committed, ids: new Set() };
+    return this.#known.ids;
   }
 
   /** Whether the node is available on the head, and has no uncommitted change that the thread would have to know. */

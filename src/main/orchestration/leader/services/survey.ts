@@ -33,8 +33,8 @@ export function* surveyService(slots: Slots, service: Service, enqueue: Enqueue)
     for (const slot of going) surplus.add(slot);
     yield* slots.reconcileAll(service, surplus, enqueue, { gate: 'gone' });
   }
-  const nodeIds = store.head((view) => Array.from(view.nodes.all(), ({ id }) => id));
-  const unsure = survey.unsure(nodeIds);
+  const nodes = slots.rulesOf(service).isGlobal ? store.head((view) => view.nodes.all()) : [];
+  const unsure = survey.unsure(Array.from(nodes, ({ id }) => id));
   if (service.spec.mode?.case === 'replicatedJob') {
     const record = records.open(service);
     record.held = survey.held;

@@ -7,6 +7,7 @@ import {
 } from '../../../../shared/model/tasks/task-condition.ts';
 import type { Service } from '../../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
+import { downNodes } from '../../../orchestration/control/down-nodes.ts';
 import { desiredAndCompleted } from '../../../orchestration/leader/services/core/counts.ts';
 import { type Rules, rulesOf } from '../../../orchestration/leader/services/core/rules.ts';
 import { slotOf } from '../../../orchestration/leader/services/core/survey.ts';
@@ -35,7 +36,8 @@ function restingSlots(rows: readonly TaskRow[], rules: Rules): number {
 export function censusOf(service: Service, view: View): Census {
   const rows = view.tasks.byService(service.id);
   const counts = { starting: 0, serving: 0, impaired: 0, unknown: 0, stopping: 0, ended: 0 };
-  for (const row of rows) counts[taskCondition(row, view.nodes.get(row.nodeId))] += 1;
+  const nodeOf = downNodes(view);
+  for (const row of rows) counts[taskCondition(row, nodeOf(row))] += 1;
   const rules = rulesOf(service);
   const { desiredTasks: wanted } = desiredAndCompleted(view, service, rows);
   if (rules.isJob || rules.isHalted) {

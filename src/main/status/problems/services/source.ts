@@ -6,6 +6,7 @@ import { deepEqual } from '../../../../shared/kit/deep-equal.ts';
 import { isCrash } from '../../../../shared/model/monitoring/problems.ts';
 import type { Node, Service } from '../../../../shared/wire/gen/objects.ts';
 import type { SlotKey } from '../../../orchestration/leader/services/core/ledger.ts';
+import { downNodes } from '../../../orchestration/control/down-nodes.ts';
 import { isGlobal } from '../../../orchestration/leader/services/core/rules.ts';
 import { slotOf } from '../../../orchestration/leader/services/core/survey.ts';
 import type { Change } from '../../../cluster/store/transaction.ts';
@@ -109,7 +110,7 @@ export class ServiceProblems implements ProblemSource {
     const slot = slotOf(row, { isGlobal: isGlobal(service) });
     const record = this.#records.get(service.id);
     const isWatched = record !== undefined && (record.slots.has(slot) || record.slots.size === 0);
-    if (isWatched || (!isRemoved && isSuspect(row, isDown(view.nodes.get(row.nodeId))))) {
+    if (isWatched || (!isRemoved && isSuspect(row, downNodes(view)(row) !== undefined))) {
       this.#slotsToJudge(service.id).add(slot);
     }
   }
