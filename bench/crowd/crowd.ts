@@ -17,7 +17,7 @@ import {
 } from './messages.ts';
 
 const MAIN = fileURLToPath(new URL('./main.ts', import.meta.url));
-const JOIN_TIMEOUT_MS = 300_000;
+const JOIN_TIMEOUT_MS = 900_000;
 
 export type CrowdOptions = {
   /** `host:port` of the manager. */
@@ -116,7 +116,7 @@ export class Crowd implements AsyncDisposable {
     }
   }
 
-  async #each(order: (part: number) => ToCrowd, timeoutMs = 10_000): Promise<FromCrowd[]> {
+  async #each(order: (part: number) => ToCrowd, timeoutMs = 60_000): Promise<FromCrowd[]> {
     const late = Promise.withResolvers<never>();
     const timer = setTimeout(() => late.reject(new Error('the crowd does not answer')), timeoutMs);
     try {
@@ -189,6 +189,11 @@ export class Crowd implements AsyncDisposable {
   async fail(count: number): Promise<void> {
     const all = this.#parts.length;
     await this.#each((i) => ({ t: 'fail', count: Math.floor((count + i) / all) }));
+  }
+
+  /** Lets the only task of a service exit with an error. */
+  async crash(serviceId: string): Promise<void> {
+    await this.#each(() => ({ t: 'fail', count: 1, serviceId }));
   }
 
   /** Resolves, with the time by `clockMs`, once the counts are as wanted. */

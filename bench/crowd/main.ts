@@ -77,10 +77,10 @@ async function join(order: Extract<ToCrowd, { t: 'join' }>): Promise<void> {
 }
 
 /** Lets tasks of all workers exit, evenly. */
-function fail(count: number): void {
+function fail(count: number, serviceId: string | undefined): void {
   let left = count;
   for (const [i, worker] of workers.entries()) {
-    left -= worker.fail(Math.ceil(left / (workers.length - i)));
+    left -= worker.fail(Math.ceil(left / (workers.length - i)), serviceId);
   }
 }
 
@@ -105,7 +105,7 @@ async function obey(order: ToCrowd): Promise<void> {
       for (const worker of workers.splice(0, order.count)) worker.stop();
       return notify({ t: 'done' });
     case 'fail':
-      fail(order.count);
+      fail(order.count, order.serviceId);
       return notify({ t: 'done' });
     case 'leave':
       for (const worker of workers.splice(0)) worker.stop();

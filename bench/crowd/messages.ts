@@ -75,8 +75,8 @@ export type ToCrowd =
   | { readonly t: 'holdings' }
   /** So many workers vanish: their connections are cut, and they do not come back. */
   | { readonly t: 'lose'; readonly count: number }
-  /** So many running tasks exit with an error. */
-  | { readonly t: 'fail'; readonly count: number }
+  /** So many running tasks exit with an error, of any service or of one. */
+  | { readonly t: 'fail'; readonly count: number; readonly serviceId?: string }
   | { readonly t: 'leave' };
 
 export type Counts = {

@@ -121,10 +121,11 @@ export class Reports {
   }
 
   /** Lets up to `count` running tasks exit, and returns how many did. */
-  fail(count: number): number {
+  fail(count: number, serviceId?: string): number {
     let failed = 0;
     for (const task of this.#tasks.values()) {
       if (failed === count) break;
+      if (serviceId !== undefined && task.service.id !== serviceId) continue;
       if (nextAction(task.status.state, task.desired) !== 'wait') continue;
       this.#finish(task, 'wait', CRASHED);
       failed += 1;

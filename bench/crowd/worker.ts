@@ -126,8 +126,8 @@ export class CrowdWorker {
   }
 
   /** So many running tasks exit with an error; returns how many there were to. */
-  fail(count: number): number {
-    return this.#reports.fail(count);
+  fail(count: number, serviceId?: string): number {
+    return this.#reports.fail(count, serviceId);
   }
 
   /** Cuts the connection: the manager hears nothing more, and is told nothing. */

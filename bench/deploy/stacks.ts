@@ -1,9 +1,7 @@
 /** Compose stacks of ordinary applications, deployed with the real `skein` command. */
 import assert from 'node:assert/strict';
-import { execFile } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { promisify } from 'node:util';
 import { SkeinManager } from '../support/skein-manager.ts';
 import { TIMEOUT_MS } from '../tasks/measure.ts';
 import type { Side } from '../tasks/sides.ts';
@@ -60,15 +58,7 @@ export async function deployStack(
   const cwd = dirname(manager.socket);
   writeFileSync(join(cwd, 'compose.yaml'), composeFile(name, services));
   const wanted = crowd.counts.running + tasksOf(services);
-  // The command must not find the user's contexts or Docker Engine.
-  const env = {
-    PATH: process.env['PATH'],
-    HOME: cwd,
-    DOCKER_HOST: `unix://${join(cwd, 'no-engine.sock')}`,
-    SKEIN_SOCKET: manager.socket,
-  };
   // Simulated workers do not answer the route checks of a deploy that waits.
-  const args = [manager.script, 'stack', 'deploy', '--detach', '--resolve-image=never', name];
-  await promisify(execFile)(process.execPath, args, { cwd, env, timeout: TIMEOUT_MS });
+  await manager.command('stack', 'deploy', '--detach', '--resolve-image=never', name);
   await crowd.until(`the tasks of ${name} start`, TIMEOUT_MS, ({ running }) => running >= wanted);
 }

@@ -16,6 +16,7 @@ export const BENCHES: Readonly<Record<string, () => Promise<{ readonly bench: Be
   everyday: () => import('../everyday.ts'),
   plot: () => import('../plot.ts'),
   cluster: () => import('../cluster.ts'),
+  million: () => import('../million.ts'),
   sessions: () => import('../sessions.ts'),
   compare: () => import('../compare.ts'),
   regress: () => import('../regress.ts'),

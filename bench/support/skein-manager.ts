@@ -1,12 +1,13 @@
 /** A real `skein manager` in a process of its own, with its log on disk, as a subject of benchmarks. */
 import assert from 'node:assert/strict';
-import { type ChildProcess, spawn } from 'node:child_process';
+import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { closeSync, openSync, readFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve as resolvePath } from 'node:path';
 import { pathToFileURL } from 'node:url';
+import { promisify } from 'node:util';
 import type { NetworkSpec, NodeSpecAvailability } from '../../src/shared/wire/gen/specs.ts';
-import { type ManagerStatus, NodeRole } from '../../src/shared/wire/gen/types.ts';
+import { type ManagerStatus, NodeRole, TaskState } from '../../src/shared/wire/gen/types.ts';
 import { isAlive } from '../../test/support/run.ts';
 import { Swarm } from '../../test/support/swarm.ts';
 import type { Undo } from '../../test/support/undo.ts';
@@ -20,7 +21,8 @@ import { type ServiceShape, specOf } from './specs.ts';
 import type { Subject } from './subject.ts';
 
 const CHECKOUT = join(import.meta.dirname, '..', '..');
-const START_MS = 120_000;
+const START_MS = 300_000;
+const COMMAND_MS = 900_000;
 
 export type SkeinOptions = {
   /** An existing folder on the disk to be measured. */
@@ -45,20 +47,26 @@ export type SkeinOptions = {
   readonly heartbeatMs?: number | undefined;
 };
 
+const socketOf = ({ directory }: SkeinOptions): string => join(directory, 'control.sock');
+const scriptOf = ({ checkout = CHECKOUT }: SkeinOptions): string =>
+  resolvePath(checkout, 'bin/skein.ts');
+
 export class SkeinManager implements Subject {
   readonly name = 'skein';
   readonly stat: ProcessStat;
   readonly socket: string;
   /** The `skein` command of its checkout, as a script for Node. */
   readonly script: string;
+  readonly #options: SkeinOptions;
   readonly #child: ChildProcess;
   readonly #swarm: Swarm;
   #address = '';
   #membership: Membership | undefined;
 
-  private constructor(child: ChildProcess, swarm: Swarm, socket: string, script: string) {
-    this.socket = socket;
-    this.script = script;
+  private constructor(options: SkeinOptions, child: ChildProcess, swarm: Swarm) {
+    this.#options = options;
+    this.socket = socketOf(options);
+    this.script = scriptOf(options);
     this.#child = child;
     this.stat = new ProcessStat(child.pid);
     this.#swarm = swarm;
@@ -68,8 +76,8 @@ export class SkeinManager implements Subject {
   static async start(options: SkeinOptions): Promise<SkeinManager> {
     const { directory, host, port, undo, prefix = [], profile, heartbeatMs } = options;
     const { watchTurns = true, checkout = CHECKOUT, joins } = options;
-    const script = resolvePath(checkout, 'bin/skein.ts');
-    const socket = join(directory, 'control.sock');
+    const script = scriptOf(options);
+    const socket = socketOf(options);
     const profiling = profile === undefined ? [] : ['--cpu-prof', `--cpu-prof-dir=${profile}`];
     const [command = '', ...args]: string[] = [
       ...prefix,
@@ -111,16 +119,42 @@ export class SkeinManager implements Subject {
     undo.add('end the Skein manager', () => child.kill('SIGKILL'));
     const swarm = new Swarm(socket);
     undo.add('close the channel', () => swarm[Symbol.dispose]());
-    const manager = new SkeinManager(child, swarm, socket, script);
+    const manager = new SkeinManager(options, child, swarm);
     manager.#address = await until('the Skein manager is ready', START_MS, async () => {
       if (child.exitCode !== null) throw new Error(readFileSync(logFile, 'utf8'));
       if (joins === undefined && !(await swarm.leads())) return false;
       return (await manager.#managers()).find(({ addr }) => !others.includes(addr))?.addr;
     });
-    if (heartbeatMs !== undefined) await manager.#setHeartbeat(heartbeatMs);
+    if (heartbeatMs !== undefined) await manager.setHeartbeat(heartbeatMs);
     const { worker: token } = (await swarm.cluster()).rootCa.joinTokens;
     manager.#membership = { by: 'token', token };
     return manager;
+  }
+
+  /** Starts another process on the data and the address of this one, which must have stopped. */
+  restart(): Promise<SkeinManager> {
+    const port = Number(this.#address.slice(this.#address.lastIndexOf(':') + 1));
+    return SkeinManager.start({ ...this.#options, port, heartbeatMs: undefined });
+  }
+
+  /** Runs the `skein` command of its checkout in its directory, and returns the output. */
+  async command(...args: string[]): Promise<string> {
+    const cwd = this.#options.directory;
+    // The command must not find the user's contexts or Docker Engine.
+    const env = {
+      PATH: process.env['PATH'],
+      HOME: cwd,
+      DOCKER_HOST: `unix://${join(cwd, 'no-engine.sock')}`,
+      SKEIN_SOCKET: this.socket,
+    };
+    const options = { cwd, env, timeout: COMMAND_MS, maxBuffer: Infinity };
+    return (await promisify(execFile)(process.execPath, [this.script, ...args], options)).stdout;
+  }
+
+  /** The IDs of a service's running tasks. */
+  async runningOf(serviceId: string): Promise<string[]> {
+    const { tasks } = await this.#swarm.control.ListTasks({ filters: { serviceIds: [serviceId] } });
+    return tasks.filter(({ status }) => status.state === TaskState.RUNNING).map(({ id }) => id);
   }
 
   async #managers(): Promise<ManagerStatus[]> {
@@ -135,7 +169,7 @@ export class SkeinManager implements Subject {
     return [`--join-addr=${this.#address}`, `--join-token=${token}`];
   }
 
-  async #setHeartbeat(periodMs: number): Promise<void> {
+  async setHeartbeat(periodMs: number): Promise<void> {
     const heartbeatPeriod = {
       seconds: Math.floor(periodMs / 1000),
       nanos: (periodMs % 1000) * 1e6,

@@ -14,8 +14,8 @@ export type ServiceShape = {
   readonly parallelism?: number | undefined;
   /** Whether a simulated task takes 0.3 to 3 s to start. Default: it starts at once. */
   readonly isSlow?: boolean;
-  /** Makes it a service of a Compose stack, on this network and with this published port. */
-  readonly stack?: { readonly networkId: string; readonly port: number } | undefined;
+  /** Makes it a service of a Compose stack, on this network and with this published port, if any. */
+  readonly stack?: { readonly networkId: string; readonly port?: number } | undefined;
 };
 
 const STACK = 'shop';
@@ -54,6 +54,8 @@ export function specOf(shape: ServiceShape): ServiceSpec {
       networks: stack ? [{ target: stack.networkId, aliases: [name] }] : [],
     },
     update: { parallelism, delay: NO_DELAY },
-    ...(stack && { endpoint: { ports: [{ targetPort: 80, publishedPort: stack.port }] } }),
+    ...(stack?.port !== undefined && {
+      endpoint: { ports: [{ targetPort: 80, publishedPort: stack.port }] },
+    }),
   });
 }

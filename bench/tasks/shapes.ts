@@ -32,7 +32,7 @@ function newService({ networkId, plan }: Side, replicas: number): ServiceShape {
   return { name: `web${services}`, replicas, stack, parallelism: plan.parallelism };
 }
 
-const untilStarted = ({ crowd }: Side, count: number): Promise<number> =>
+export const untilStarted = ({ crowd }: Side, count: number): Promise<number> =>
   crowd.until(`${count} tasks start`, TIMEOUT_MS, ({ running }) => running >= count);
 
 async function untilReplaced(side: Side, count: number): Promise<void> {
@@ -90,19 +90,30 @@ const grow: Shape = async (side, replicas) => {
   return [...(repeated ?? [first]), second];
 };
 
+/** Creates the services, several at a time. Returns their IDs. */
+export async function createAll(
+  { manager }: Side,
+  all: readonly ServiceShape[],
+): Promise<string[]> {
+  const ids: string[] = [];
+  const left = all.values();
+  const createNext = async (): Promise<void> => {
+    for (const service of left) ids.push(await manager.create(service));
+  };
+  await Promise.all(Array.from({ length: CREATES_AT_ONCE }, createNext));
+  return ids;
+}
+
 const many: Shape = async (side, wanted) => {
   const { replicas } = side.plan;
   const all = Array.from({ length: Math.ceil(wanted / replicas) }, () =>
     newService(side, replicas),
   );
   const tasks = all.length * replicas;
-  const [ids, left] = [[] as string[], all.values()];
-  const createNext = async (): Promise<void> => {
-    for (const service of left) ids.push(await side.manager.create(service));
-  };
+  let ids: string[] = [];
   const [shape, expected] = [`services of ${replicas}`, { running: tasks, isEven: true }];
   const measured = await measure(side, { shape, tasks, sinceService: true, expected }, async () => {
-    await Promise.all(Array.from({ length: CREATES_AT_ONCE }, createNext));
+    ids = await createAll(side, all);
     await untilStarted(side, tasks);
   });
   await clear(side, ids);

@@ -7,7 +7,7 @@ import type { Undo } from '../../test/support/undo.ts';
 import { Crowd } from '../crowd/crowd.ts';
 import type { Session } from '../kit/bench.ts';
 import { onDisk } from '../raft/disk.ts';
-import { extractBase, preparedBase } from '../regress/base.ts';
+import { type Base, extractBase, preparedBase } from '../regress/base.ts';
 import { DockerManager } from '../support/docker-manager.ts';
 import { FloorManager } from '../support/floor-manager.ts';
 import { learnIdle } from '../support/process-stat.ts';
@@ -93,7 +93,7 @@ export async function skeinSide(
   return sideOf(isBase ? 'base' : 'skein', [manager, ...followers], plan, cleanup);
 }
 
-function baseOf({ base }: Plan, undo: Undo) {
+export function baseOf({ base }: Pick<Plan, 'base'>, undo: Undo): Base | undefined {
   if (base !== undefined) return extractBase(TREE, base, undo);
   const directory = process.env['SKEIN_BASE'];
   return directory === undefined ? undefined : preparedBase(directory);

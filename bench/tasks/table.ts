@@ -11,7 +11,7 @@ export type Row = {
 };
 
 const HEAD = ['Work', 'Manager', 'Rounds', 'Time', "Managers' CPU", 'Sent'];
-const FOOT =
+export const FOOT =
   'Medians, with the range of the rounds. The workers are simulated, and start no containers.\n' +
   '--verbose prints every figure.';
 
@@ -25,7 +25,7 @@ const SECONDS = Object.values(METRICS);
 const rounded = (value: number): string =>
   value >= 10 ? Math.round(value).toLocaleString('en') : value.toPrecision(2);
 
-function cell(samples: readonly number[], unit: string): string {
+export function cell(samples: readonly number[], unit: string): string {
   const range = ` (${rounded(Math.min(...samples))} to ${rounded(Math.max(...samples))})`;
   return `${rounded(median(samples))} ${unit}${samples.length > 1 ? range : ''}`;
 }
@@ -47,7 +47,9 @@ function linesOf({ work, sides }: Row): string[][] {
 }
 
 /** Pads a line's cells to the widths of the columns in `all`. */
-function alignerOf(all: readonly (readonly string[])[]): (cells: readonly string[]) => string {
+export function alignerOf(
+  all: readonly (readonly string[])[],
+): (cells: readonly string[]) => string {
   const widthOf = (column: number): number =>
     Math.max(...all.map((cells) => cells[column]?.length ?? 0));
   return (cells) =>
