@@ -157,10 +157,12 @@ export function splitsFile(spec: ServiceSpec, draft: Draft): boolean {
 /** For a service with Swarm's defaults, whose spec must stay as it is. */
 export function ignoredMountOptions(spec: ServiceSpec, draft: Draft): readonly string[] {
   if (hasComposeDefaults(spec.annotations)) return [];
-  const enforces = nodesOf(spec, draft).some((node) => hasMountAbility(node, 'selinux'));
+  // Only on demand, because a plan asks this of every service in the cluster.
+  const enforces = (): boolean =>
+    nodesOf(spec, draft).some((node) => hasMountAbility(node, 'selinux'));
   return optionsOf(spec, draft).flatMap(({ target, relabel, tmpfs = [] }) => {
     const ignored =
-      relabel !== undefined && enforces && hasAt(spec, target, isBind) ? [relabel] : tmpfs;
+      relabel !== undefined && enforces() && hasAt(spec, target, isBind) ? [relabel] : tmpfs;
     if (ignored.length === 0) return [];
     return (
       `service ${spec.annotations.name} has Swarm's defaults, so "${ignored.join(',')}" is ignored at ${target}; ` +

@@ -10,7 +10,7 @@ import { deepEqual } from '../../../kit/deep-equal.ts';
 import { withNeeds } from '../../../model/depends-on.ts';
 import { containerOf, withContainer } from '../../../spec/edit.ts';
 import { readCompose, withFiles } from '../../../stack/testing/compose.ts';
-import { Endpoint, Network, Service } from '../../../wire/gen/objects.ts';
+import { Endpoint, Network, Node, Service } from '../../../wire/gen/objects.ts';
 import { ServiceSpec } from '../../../wire/gen/specs.ts';
 import { UpdateStatus, UpdateStatusUpdateState } from '../../../wire/gen/types.ts';
 import type { Cluster } from '../../cluster.ts';
@@ -351,6 +351,34 @@ function rotationCost(size: number, times: number): number {
   const { user, system } = process.threadCpuUsage(before);
   return user + system;
 }
+
+test('a plan does not examine the nodes for each service of other stacks', () => {
+  const readsBeside = (others: number): number => {
+    let reads = 0;
+    const node = new Proxy(Node.create({ id: 'node', description: {} }), {
+      get: (target, key) => {
+        reads += 1;
+        return Reflect.get(target, key);
+      },
+    });
+    const { refusals } = plan(compose('services: { web: { image: x } }'), {
+      networks: [],
+      services: Array.from({ length: others }, (_, at) =>
+        Service.create({ id: `id${at}`, spec: specOf(`other${at}`) }),
+      ),
+      secrets: [],
+      configs: [],
+      nodes: [node],
+      managers: [],
+      oldTasks: [],
+      matchingSecrets: [],
+      volumeModes: new Map(),
+    });
+    assert.deepEqual(refusals, []);
+    return reads;
+  };
+  assert.equal(readsBeside(20), readsBeside(1));
+});
 
 longTest('a plan of 5,000 services costs about as much as 20 plans of 250', (t) => {
   const [small, large] = [5 * rotationCost(250, 4), rotationCost(5000, 1)];
