@@ -352,32 +352,34 @@ function rotationCost(size: number, times: number): number {
   return user + system;
 }
 
+/** How often a plan reads a node, beside so many services of other stacks. */
+function nodeReadsBeside(others: number): number {
+  let reads = 0;
+  const node = new Proxy(Node.create({ id: 'node', description: {} }), {
+    get: (target, key) => {
+      reads += 1;
+      return Reflect.get(target, key);
+    },
+  });
+  const { refusals } = plan(compose('services: { web: { image: x } }'), {
+    networks: [],
+    services: Array.from({ length: others }, (_, at) =>
+      Service.create({ id: `id${at}`, spec: specOf(`other${at}`) }),
+    ),
+    secrets: [],
+    configs: [],
+    nodes: [node],
+    managers: [],
+    oldTasks: [],
+    matchingSecrets: [],
+    volumeModes: new Map(),
+  });
+  assert.deepEqual(refusals, []);
+  return reads;
+}
+
 test('a plan does not examine the nodes for each service of other stacks', () => {
-  const readsBeside = (others: number): number => {
-    let reads = 0;
-    const node = new Proxy(Node.create({ id: 'node', description: {} }), {
-      get: (target, key) => {
-        reads += 1;
-        return Reflect.get(target, key);
-      },
-    });
-    const { refusals } = plan(compose('services: { web: { image: x } }'), {
-      networks: [],
-      services: Array.from({ length: others }, (_, at) =>
-        Service.create({ id: `id${at}`, spec: specOf(`other${at}`) }),
-      ),
-      secrets: [],
-      configs: [],
-      nodes: [node],
-      managers: [],
-      oldTasks: [],
-      matchingSecrets: [],
-      volumeModes: new Map(),
-    });
-    assert.deepEqual(refusals, []);
-    return reads;
-  };
-  assert.equal(readsBeside(20), readsBeside(1));
+  assert.equal(nodeReadsBeside(20), nodeReadsBeside(1));
 });
 
 longTest('a plan of 5,000 services costs about as much as 20 plans of 250', (t) => {
