@@ -259,6 +259,15 @@ test('[VAPI74] it fails with what is left, and can be repeated', async (t) => {
   assert.deepEqual([lab.onDisk(), lab.store.view((view) => volumeRecords.all(view))], [[], []]);
 });
 
+test('[VAPI72] a directory with only sent files is listed, and needs no --yes', async (t) => {
+  const lab = await openLab(t);
+  await lab.volume('shop_dir-site', 'shop', {});
+  await lab.service('shop_web', 'shop', { sent: ['shop_dir-site'] });
+  const { stderr } = await lab.rm('--volumes', 'shop');
+  assert.match(stderr, /will be deleted.*: shop_dir-site\./);
+  assert.deepEqual(lab.onDisk(), []);
+});
+
 test('[VAPI72] a volume that is reported after the question is not deleted', async (t) => {
   const lab = await openLab(t);
   await lab.volume('shop_data', 'shop', {});

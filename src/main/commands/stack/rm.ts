@@ -82,8 +82,8 @@ export class StackRmCommand extends ClientCommand {
       const consequence = singleLine(
         `These volumes of stack ${stack} will be deleted, with their standby copies and set-aside data: ${titles.join(', ')}. ${also}`.trim(),
       );
-      if (flags.yes) this.terminal.err(`${consequence}\n`);
-      await confirm(flags, consequence);
+      if (flags.yes || plan.hasOnlySentFiles) this.terminal.err(`${consequence}\n`);
+      else await confirm(flags, consequence);
     } else if (also !== '') this.terminal.err(`${singleLine(also)}\n`);
     const { notes, left, wasFound } = await removeStackWithData(cluster, stack, plan.volumes, {
       ...lockOptions(this.terminal),

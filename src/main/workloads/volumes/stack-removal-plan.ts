@@ -5,6 +5,7 @@ import type { VolumeRecord } from '../../../shared/wire/gen/volume_records.ts';
 import { RemoveStackDataResponse } from '../../../shared/wire/gen/volumes.ts';
 import type { Stored } from '../../cluster/store/record-kind.ts';
 import { builtImageNamesOf } from '../images/retention.ts';
+import type { View } from '../../cluster/store/view.ts';
 import { declarationOf } from './declarations.ts';
 import type { DeletionContext } from './deletion.ts';
 import { serviceMounts } from './mounts.ts';
@@ -20,6 +21,9 @@ type Obstacle = {
   /** A node did not answer, so a repeated command may delete the volume. */
   readonly isTemporary?: true;
 };
+
+const isSentDirectory = (view: View, stack: string, name: string): boolean =>
+  declarationOf(view, stack, name, serviceMounts(view).get(name)).isSentDirectory;
 
 export async function planStackRemoval(
   context: DeletionContext,
@@ -40,6 +44,7 @@ export async function planStackRemoval(
     return RemoveStackDataResponse.create({
       volumes,
       notes,
+      hasOnlySentFiles: volumes.every((name) => isSentDirectory(view, stack, name)),
       anonymousMounts: volumes.flatMap((name) => mounts.get(name) ?? []),
       alsoDeleted: [
         ...records.flatMap(({ value }) => keptDataTitles(value)),
@@ -80,10 +85,8 @@ export async function obstacleTo(
   const { store, nodes } = context;
   const cause = store.head((view) => whyKept(view, nodes, stack, name));
   if (cause !== undefined) return { text: `volume ${name} stays: ${cause}` };
-  const { isSentDirectory } = store.head((view) =>
-    declarationOf(view, stack, name, serviceMounts(view).get(name)),
-  );
-  return isSentDirectory ? await directoryObstacle(context, stack, name) : undefined;
+  const isDirectory = store.head((view) => isSentDirectory(view, stack, name));
+  return isDirectory ? await directoryObstacle(context, stack, name) : undefined;
 }
 
 /** Under Compose, a sent directory is the user's, and "down --volumes" keeps it. So it must be known to have only sent files. */

@@ -4449,6 +4449,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['notes', 'notes', 3, 'string', 'repeated'],
     ['left', 'left', 4, 'string', 'repeated'],
     ['also_deleted', 'alsoDeleted', 5, 'string', 'repeated'],
+    ['has_only_sent_files', 'hasOnlySentFiles', 6, 'bool', 'optional'],
   ],
   'skein.v1.SetVolumeSettingsRequest': [
     ['name', 'name', 1, 'string', 'optional'],

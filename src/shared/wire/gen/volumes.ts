@@ -1602,9 +1602,10 @@ export type RemoveStackDataResponse = {
   readonly notes: readonly string[];
   readonly left: readonly string[];
   readonly alsoDeleted: readonly string[];
+  readonly hasOnlySentFiles: boolean;
 };
 
-const KNOWN_RemoveStackDataResponse: ReadonlySet<number> = new Set([1, 2, 3, 4, 5]);
+const KNOWN_RemoveStackDataResponse: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6]);
 export const RemoveStackDataResponse: Codec<RemoveStackDataResponse> = {
   name: 'skein.v1.RemoveStackDataResponse',
   create(init: Init<RemoveStackDataResponse> = {}): RemoveStackDataResponse {
@@ -1614,6 +1615,7 @@ export const RemoveStackDataResponse: Codec<RemoveStackDataResponse> = {
       notes: [...(init.notes ?? [])],
       left: [...(init.left ?? [])],
       alsoDeleted: [...(init.alsoDeleted ?? [])],
+      hasOnlySentFiles: init.hasOnlySentFiles ?? false,
     };
   },
   encode: (message) => encodeWith(RemoveStackDataResponse.write, message),
@@ -1621,6 +1623,10 @@ export const RemoveStackDataResponse: Codec<RemoveStackDataResponse> = {
     decodeWith('skein.v1.RemoveStackDataResponse', RemoveStackDataResponse.read, bytes),
   write(w: Writer, m: RemoveStackDataResponse): void {
     let mark = 0;
+    if (m.hasOnlySentFiles !== false) {
+      w.bool(m.hasOnlySentFiles);
+      w.varint(48);
+    }
     for (let i = m.alsoDeleted.length - 1; i >= 0; i -= 1) {
       w.string(m.alsoDeleted[i]!);
       w.varint(42);
@@ -1651,6 +1657,7 @@ export const RemoveStackDataResponse: Codec<RemoveStackDataResponse> = {
     const _notes: string[] = [];
     const _left: string[] = [];
     const _alsoDeleted: string[] = [];
+    let _hasOnlySentFiles: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -1670,6 +1677,9 @@ export const RemoveStackDataResponse: Codec<RemoveStackDataResponse> = {
         case 42:
           _alsoDeleted.push(r.string());
           break;
+        case 48:
+          _hasOnlySentFiles = r.bool();
+          break;
         default:
           r.skip(tag, KNOWN_RemoveStackDataResponse);
       }
@@ -1680,6 +1690,7 @@ export const RemoveStackDataResponse: Codec<RemoveStackDataResponse> = {
       notes: _notes,
       left: _left,
       alsoDeleted: _alsoDeleted,
+      hasOnlySentFiles: _hasOnlySentFiles,
     };
   },
 };
