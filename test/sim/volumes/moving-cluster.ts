@@ -56,8 +56,11 @@ export class MovingCluster extends VolumeCluster {
     }
   }
 
+  /** Of several records with this name, that of `db`: their order depends on random ids. */
   record(name = 'data') {
-    return this.records(name)[0] ?? assert.fail(`no record of ${name}`);
+    const records = this.records(name);
+    const own = records.find(({ users }) => users.some(({ service }) => service === 'db'));
+    return own ?? records[0] ?? assert.fail(`no record of ${name}`);
   }
 
   runner(nodeId: string | undefined): JobRunner {
