@@ -210,6 +210,11 @@ test('workers of one engine hear of each other’s tasks, and of no others', asy
   await store.update((tx) => tx.tasks.patch('1', { desiredState: TaskState.SHUTDOWN }));
   assert.deepEqual(received, [false, true]);
   assert.equal(reported('n2')[0]?.healthy, false, 'names lead to nobody who is to end');
+
+  const engine = { plugins: [{ type: HOST_PLUGIN, name: 'other' }] };
+  await store.update((tx) => tx.nodes.create(Node.create({ id: 'n4', description: { engine } })));
+  for (const id of ['n4', 'n3']) await store.update((tx) => tx.nodes.remove(id));
+  assert.deepEqual(received.slice(2), [true, true, false], 'a node without neighbours is no news');
 });
 
 test('[LIVE8] the route to a held node stays until the hold ends', async () => {

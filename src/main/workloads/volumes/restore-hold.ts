@@ -8,7 +8,7 @@ import type { View } from '../../cluster/store/view.ts';
 import { hookServiceOf } from './backup-hooks.ts';
 import { awaitsAfterRestore, backupStateOf } from './backup-state.ts';
 import type { Volume } from './moves/groups.ts';
-import { haltingVolumeOf, owningStackOf } from './moves/stack-halt.ts';
+import { haltingVolumeOf, owningStackOf, restoredVolumes } from './moves/stack-halt.ts';
 import { settingsOf, volumeRecords } from './stored.ts';
 import type { StackLockHolder } from '../../../shared/wire/gen/releases.ts';
 import { isRestore } from '../../../shared/model/backups/volume-rewinds.ts';
@@ -37,8 +37,7 @@ function isUnloaded(view: View, volume: Volume): boolean {
 }
 
 function openHooksOf(view: View, stack: string): readonly Hook[] {
-  return volumeRecords
-    .all(view)
+  return restoredVolumes(view)
     .filter((volume) => isUnloaded(view, volume))
     .flatMap((volume) => {
       const backup = settingsOf(view, volume.value)?.backup;

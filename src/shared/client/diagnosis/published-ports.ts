@@ -66,6 +66,7 @@ const shareHost = (a: Node, b: Node): boolean =>
 /** What is known of who answers where. */
 export class PortMesh {
   readonly #nodes: readonly Node[];
+  readonly #hasEngine: boolean;
   /** By port and protocol. */
   readonly #states: ReadonlyMap<string, readonly (PortState & { readonly nodeId: string })[]>;
   /** Services with tasks on stock engines, which answer for those alone; undefined where it does not matter. */
@@ -77,6 +78,7 @@ export class PortMesh {
     onEngines?: ReadonlySet<string>,
   ) {
     this.#nodes = nodes.filter(isReady);
+    this.#hasEngine = this.#nodes.some(isEngineNode);
     const states = reported.flatMap(({ nodeId, ports }) =>
       ports.map((state) => ({ ...state, nodeId })),
     );
@@ -114,14 +116,14 @@ export class PortMesh {
 
   /** Whether a stock engine answers, which does so on all addresses; `alone` where nobody else would. */
   get engines(): 'none' | 'some' | 'alone' {
-    if (!this.#nodes.some(isEngineNode)) return 'none';
+    if (!this.#hasEngine) return 'none';
     return this.#nodes.some(hasMesh) ? 'some' : 'alone';
   }
 
   /** Why nobody answers on a port; undefined when somebody does, empty when nobody has said. */
   problemOf({ id }: Pick<Service, 'id'>, port: PortConfig): string | undefined {
     if (!isMeshPort(port)) return undefined;
-    if (this.#nodes.some(isEngineNode) && this.#onEngines?.has(id) !== false) return undefined;
+    if (this.#hasEngine && this.#onEngines?.has(id) !== false) return undefined;
     const states = this.#states.get(`${port.publishedPort}/${port.protocol}`) ?? [];
     if (states.some(({ error }) => error === '')) return undefined;
     return [...new Set(states.map(({ error }) => error))].join('; ');

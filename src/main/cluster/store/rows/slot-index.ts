@@ -48,8 +48,9 @@ export class SlotIndex {
   }
 
   #bucketOf(service: number, slot: number): number {
-    // Two odd multipliers and a fold spread adjacent slots and services.
+    // Without the second round, the slots of a few dozen small services share a few buckets.
     let hash = Math.imul(service, 0x9e37_79b1) ^ Math.imul(slot | 0, 0x85eb_ca6b);
+    hash = Math.imul(hash ^ (hash >>> 15), 0x7feb_352d);
     hash ^= hash >>> 15;
     const wide = hash & (this.#round * 2 - 1);
     return wide < this.#used ? wide : wide & (this.#round - 1);

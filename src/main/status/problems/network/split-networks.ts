@@ -5,6 +5,7 @@ import { isServing } from '../../../../shared/model/tasks/task-condition.ts';
 import type { NetworkAttachment } from '../../../../shared/wire/gen/objects.ts';
 import type { Change } from '../../../cluster/store/transaction.ts';
 import type { View } from '../../../cluster/store/view.ts';
+import { downNodes } from '../../../orchestration/control/down-nodes.ts';
 import type { StoreContext } from '../context.ts';
 import { eachInTurns } from '../in-turns.ts';
 import { aboutService } from '../services/describe.ts';
@@ -20,9 +21,10 @@ type Use = {
 };
 
 function usesOf(serviceId: string, view: View): readonly Use[] {
+  const nodeOf = downNodes(view);
   const rows = view.tasks
     .byService(serviceId)
-    .filter((row) => row.attached && isServing(row, view.nodes.get(row.nodeId)));
+    .filter((row) => row.attached && isServing(row, nodeOf(row)));
   // The tasks of one version of the spec have the same networks.
   return [...Map.groupBy(rows, (row) => row.specVersion).values()].flatMap((group) => {
     const nodeIds = [...new Set(group.map(({ nodeId }) => nodeId))];

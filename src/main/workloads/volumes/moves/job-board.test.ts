@@ -1,16 +1,22 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { VolumeRecord } from '../../../../shared/wire/gen/volume_records.ts';
 import { Calls } from '../../../orchestration/dispatcher/testing/calls.ts';
-import { clock, env, open } from '../../../cluster/store/testing/store-kit.ts';
+import { clock, env, open, turn } from '../../../cluster/store/testing/store-kit.ts';
+import type { Store } from '../../../cluster/store/transaction.ts';
+import { volumeRecords } from '../stored.ts';
 import { JobBoard } from './job-board.ts';
 
-test('a node that connects to a long-standing leader has time for its first report', async () => {
-  const board = new JobBoard({
-    store: open().store,
+const boardOf = (store: Store): JobBoard =>
+  new JobBoard({
+    store,
     env,
     withLogin: (_view, task) => task,
     restoreOrder: () => new Uint8Array(),
   });
+
+test('a node that connects to a long-standing leader has time for its first report', async () => {
+  const board = boardOf(open().store);
   board.start();
   clock.nowMs += 60_000;
   assert.equal(board.silentMs('new'), 60_000);
@@ -20,5 +26,27 @@ test('a node that connects to a long-standing leader has time for its first repo
   clock.nowMs += 2000;
   assert.equal(board.silentMs('new'), 2000);
   await jobs.cancel();
+  board.stop();
+});
+
+test('a node learns of its first volume, and of the loss of its last', async () => {
+  const { store } = open();
+  const board = boardOf(store);
+  board.start();
+  const calls = new Calls('VolumeJobs', [board.implementation]);
+  const streams = ['a', 'b'].map((nodeId) => calls.open(nodeId, 'WatchJobs', {}));
+  const on = (nodeId: string) => VolumeRecord.create({ name: 'data', home: { nodeId } });
+  await turn();
+  await store.update((tx) => volumeRecords.create(tx, 'record', on('a')));
+  await turn();
+  await store.update((tx) => volumeRecords.update(tx, 'record', on('b')));
+  await turn();
+  assert.deepEqual(
+    streams.map(({ messages }) => messages.map(({ measure }) => measure)),
+    [
+      [[], ['data'], []],
+      [[], ['data']],
+    ],
+  );
   board.stop();
 });

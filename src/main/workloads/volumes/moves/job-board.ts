@@ -21,6 +21,7 @@ import { Feed } from '../../../cluster/link/feed.ts';
 import { implement, type Implementation, type Sink } from '../../../cluster/rpc/service.ts';
 import { IGNORE_TASKS } from '../../../cluster/store/interest.ts';
 import type { Change, Store } from '../../../cluster/store/transaction.ts';
+import type { View } from '../../../cluster/store/view.ts';
 import { backupStates } from '../backup-state.ts';
 import { copyHistories, volumeDiscards, volumeRecords } from '../stored.ts';
 import { type JobSecrets, leaseVersions, listJobs, type NodeJob } from './jobs.ts';
@@ -71,6 +72,23 @@ type Report = {
   readonly captures: ReadonlyMap<string, VolumeCaptures>;
 };
 
+/** What the store asks of the nodes, by node ID. */
+type Orders = {
+  readonly jobs: ReadonlyMap<string, readonly NodeJob[]>;
+  readonly homes: ReadonlyMap<string, readonly VolumeRecord[]>;
+  readonly leases: ReadonlyMap<string, readonly string[]>;
+  /** The nodes that have any of these. */
+  readonly nodeIds: readonly string[];
+};
+
+function ordersIn(view: View, secrets: JobSecrets): Orders {
+  const records = volumeRecords.all(view).map(({ value }) => value);
+  const jobs = Map.groupBy(listJobs(view, secrets), ({ nodeId }) => nodeId);
+  const homes = Map.groupBy(records, ({ home }) => home?.nodeId ?? '');
+  const leases = leaseVersions(view);
+  return { jobs, homes, leases, nodeIds: [...jobs.keys(), ...homes.keys(), ...leases.keys()] };
+}
+
 const affectsJobs = (change: Change): boolean =>
   (change.kind === 'service' && mayHaveVolumes(change.object.spec)) ||
   (volumeRecords.of(change) ??
@@ -96,11 +114,8 @@ export class JobBoard implements JobReports {
   readonly #reports = new Map<string, Report>();
   readonly #silentSinceMs = new Map<string, number>();
   readonly #listeners = new Set<(hasCopies: boolean) => void>();
-  /** By node; undefined when the store has changed since they were listed. */
-  #jobs: ReadonlyMap<string, readonly NodeJob[]> | undefined;
-  /** The volumes by their home; undefined at the same times. */
-  #homes: ReadonlyMap<string, readonly VolumeRecord[]> | undefined;
-  #leases: ReadonlyMap<string, readonly string[]> | undefined;
+  /** Undefined when the store has changed since they were listed. */
+  #orders: Orders | undefined;
   /** Set while this manager leads. */
   #term: { readonly sinceMs: number } | undefined;
 
@@ -122,9 +137,7 @@ export class JobBoard implements JobReports {
     const { store, env } = this.#options;
     this.#feed.start(store.watch(({ changes }) => this.#onChanges(changes), IGNORE_TASKS));
     this.#term = { sinceMs: env.nowMs() };
-    this.#jobs = undefined;
-    this.#homes = undefined;
-    this.#leases = undefined;
+    this.#orders = undefined;
   }
 
   stop(): void {
@@ -182,27 +195,28 @@ export class JobBoard implements JobReports {
       this.#reports.delete(object.id);
       this.#silentSinceMs.delete(object.id);
     }
-    if (!changes.some(affectsJobs)) return;
-    this.#jobs = undefined;
-    this.#homes = undefined;
-    this.#leases = undefined;
-    this.#feed.wakeAll();
+    if (changes.some(affectsJobs)) this.#renewOrders();
+  }
+
+  /** Any Compose service may affect a job, but most nodes of a large cluster have none and need no wake. */
+  #renewOrders(): void {
+    const before = this.#orders;
+    this.#orders = undefined;
+    try {
+      for (const orders of [before, this.#currentOrders()])
+        for (const nodeId of orders?.nodeIds ?? []) this.#feed.wake(nodeId);
+    } catch {
+      // A commit must not fail. Each stream lists the jobs again, and ends with the error.
+      this.#feed.wakeAll();
+    }
+  }
+
+  #currentOrders(): Orders {
+    return (this.#orders ??= this.#options.store.view((view) => ordersIn(view, this.#options)));
   }
 
   #jobsOf(nodeId: string): readonly NodeJob[] {
-    this.#jobs ??= this.#options.store.view((view) =>
-      Map.groupBy(listJobs(view, this.#options), (each) => each.nodeId),
-    );
-    return this.#jobs.get(nodeId) ?? [];
-  }
-
-  #volumesOn(nodeId: string): readonly string[] {
-    this.#homes ??= this.#options.store.view((view) => {
-      const records = volumeRecords.all(view).map(({ value }) => value);
-      return Map.groupBy(records, ({ home }) => home?.nodeId ?? '');
-    });
-    const names = (this.#homes.get(nodeId) ?? []).map(({ name }) => name);
-    return names.toSorted().slice(0, REPORTED_VOLUMES_MAX);
+    return this.#currentOrders().jobs.get(nodeId) ?? [];
   }
 
   #report(nodeId: string, request: ReportVolumeJobsRequest): void {
@@ -242,11 +256,12 @@ export class JobBoard implements JobReports {
         const jobs = this.#jobsOf(nodeId).flatMap(({ job, error }) =>
           error === undefined ? [job] : [],
         );
-        this.#leases ??= this.#options.store.view(leaseVersions);
+        const { homes, leases } = this.#currentOrders();
+        const names = (homes.get(nodeId) ?? []).map(({ name }) => name);
         const list = {
           jobs,
-          measure: this.#volumesOn(nodeId),
-          leaseVersions: this.#leases.get(nodeId)?.toSorted() ?? [],
+          measure: names.toSorted().slice(0, REPORTED_VOLUMES_MAX),
+          leaseVersions: leases.get(nodeId)?.toSorted() ?? [],
         };
         return deepEqual(list, sent) ? [] : [(sent = list)];
       },

@@ -30,11 +30,22 @@ export function haltedStackOf({ operation, unswapped }: VolumeRecord): string {
   return (isStopping ? operation : unswapped)?.stack ?? '';
 }
 
+/** By edition of the table of resources. */
+const restored = new WeakMap<object, readonly Volume[]>();
+
+/** The volumes that halt a stack or were ever restored. Every slot of a stack asks, and there are seldom any. */
+export const restoredVolumes = (view: View): readonly Volume[] =>
+  restored.getOrInsertComputed(view.resources.edition, () =>
+    volumeRecords
+      .all(view)
+      .filter(({ value }) => haltedStackOf(value) !== '' || value.rewinds.length > 0),
+  );
+
 /** The volume that keeps the service's stack stopped, preferably one that is stuck. */
 export function haltingVolumeOf(view: View, service: Service): Volume | undefined {
   const stack = stackOf(service) ?? '';
   if (stack === '') return undefined;
-  const volumes = volumeRecords.all(view).filter(({ value }) => haltedStackOf(value) === stack);
+  const volumes = restoredVolumes(view).filter(({ value }) => haltedStackOf(value) === stack);
   return volumes.find(({ value }) => value.operation?.error !== '') ?? volumes[0];
 }
 
