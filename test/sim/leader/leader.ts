@@ -72,6 +72,8 @@ export class SimulatedLeader {
   readonly operator: Calls<'Operator'>;
   /** `Control`, `Operator` and `Runs`. */
   readonly services: readonly Implementation[];
+  /** What nodes call: the dispatcher's services and `VolumeJobs`. */
+  readonly nodeServices: readonly Implementation[];
   /** Those of each term. */
   jobs: (term: JobTerm) => readonly Job[] = () => [];
   readonly leases: LeaseBoard;
@@ -131,6 +133,7 @@ export class SimulatedLeader {
       volumesFor: (nodeId, request) => store.view((view) => leasedVolumes(view, nodeId, request)),
     });
     this.volumeJobs = new Calls('VolumeJobs', [this.#jobBoard.implementation]);
+    this.nodeServices = [...this.#dispatcher.implementations, this.#jobBoard.implementation];
     const context = this.#controlContext();
     this.services = [
       implement('Control', controlHandlers(context)),
