@@ -339,7 +339,8 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
     seed: 22,
     file: 'src/main/orchestration/leader/placement/drafts.ts',
     changes: [
-      { right: '!changedNodes.has(nodeId) && this.#isAsKnown(head, nodeId)', wrong: 'true' },
+      { right: 'if (changedNodes.has(nodeId)) return false;', wrong: '' },
+      { right: '!known.has(nodeId) && !this.#isAsKnown(head, nodeId)', wrong: 'false' },
     ],
   },
 };
