@@ -10,6 +10,12 @@ export const STORAGE_BUGS: Readonly<Record<string, Bug>> = {
     file: 'src/main/workloads/volumes/backups/create.ts',
     changes: [{ right: 'term.queue.run(ids,', wrong: 'term.queue.run([],' }],
   },
+  'backup-starts-early': {
+    what: 'a scheduled backup starts before its time',
+    seed: 1,
+    file: 'src/main/workloads/volumes/backups/core/due.ts',
+    changes: [{ right: 'return nowMs < dueMs;', wrong: 'return nowMs < dueMs - 20_000;' }],
+  },
   'backup-slot-leaks': {
     what: 'a finished backup still counts toward the limit of its node, so due backups never run',
     seed: 1,
