@@ -4,7 +4,13 @@ import { IssuedCertificate, StoredCertificate } from '../../../shared/wire/gen/c
 import { Service } from '../../../shared/wire/gen/objects.ts';
 import { LeaderLab } from '../../orchestration/leader/testing/lab.ts';
 import { CertificateController } from './controller.ts';
-import { issueAtMs, withFailure, withIssued, withPlausibleTimes } from './core/schedule.ts';
+import {
+  issueAtMs,
+  withEarlyRetry,
+  withFailure,
+  withIssued,
+  withPlausibleTimes,
+} from './core/schedule.ts';
 
 const HOUR = 3_600_000;
 
@@ -82,6 +88,20 @@ test('[CRT6] attempts are frequent around the expiry', () => {
   assert.deepEqual([16, 23.5, 26, 100].map(next), [18, 23.75, 26.5, 106]);
 });
 
+test('[CRT6] a shortened backoff allows five attempts in the first hour', () => {
+  const authority = { directory: '', digest: '' };
+  for (const issued of [{ notAfterMs: 0 }, undefined]) {
+    let stored = StoredCertificate.create({ issued });
+    const minutes = Array.from({ length: 7 }, () => {
+      const nowMs = issueAtMs(stored, authority);
+      stored = withFailure(stored, { reason: 'no', retryAfterMs: 0 }, authority, nowMs);
+      if (issued === undefined) stored = withEarlyRetry(stored, nowMs);
+      return nowMs / 60_000;
+    });
+    assert.deepEqual(minutes, [0, 1, 6, 21, 36, 60, 75]);
+  }
+});
+
 test('[CRT6] a deploy ends a long backoff, but deploys in a loop cause four attempts an hour', async () => {
   const lab = new LeaderLab();
   const wallMs = (): number => lab.time.nowMs();
@@ -103,4 +123,25 @@ test('[CRT6] a deploy ends a long backoff, but deploys in a loop cause four atte
     await lab.pass(pause * 60_000);
   }
   assert.deepEqual(minutes, [0, 1, 6, 21, 50, 65]);
+});
+
+test('[CRT6] a new leader keeps the backoff', async () => {
+  const lab = new LeaderLab();
+  const wallMs = (): number => lab.time.nowMs();
+  const annotations = { name: 'web', labels: { 'com.skein.route.0': 'a.test' } };
+  await lab.write((tx) => tx.services.create(Service.create({ id: 'web', spec: { annotations } })));
+  const startMs = wallMs();
+  const minutes: number[] = [];
+  const local = (): Promise<IssuedCertificate> => {
+    minutes.push(Math.round((wallMs() - startMs) / 60_000));
+    return Promise.reject(new Error('no'));
+  };
+  for (const pause of [3, 7, 30, 50]) {
+    lab.lead(
+      () => [],
+      (term) => [new CertificateController(term, wallMs, { local, acme: () => assert.fail() })],
+    );
+    await lab.pass(pause * 60_000);
+  }
+  assert.deepEqual(minutes, [0, 1, 6, 21, 81]);
 });

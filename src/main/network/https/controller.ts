@@ -71,7 +71,9 @@ export class CertificateController implements Job {
   }
 
   onChanges(changes: readonly Change[], enqueue: Enqueue): void {
-    for (const host of changes.flatMap(deployedHosts)) this.#deployed.add(host);
+    // A new leader first gets every stored service as a change, which is not a deploy.
+    if (this.#planned.atMs > 0)
+      for (const host of changes.flatMap(deployedHosts)) this.#deployed.add(host);
     if (changes.some(affectsCertificates)) enqueue(PLAN, this.#term.env.nowMs() + PLAN_DELAY_MS);
   }
 

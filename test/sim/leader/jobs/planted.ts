@@ -17,7 +17,7 @@ export const JOB_BUGS: Readonly<Record<string, Bug>> = {
   },
   'retry-after-ignored': {
     what: 'an order is repeated before the authority’s Retry-After',
-    seed: 1,
+    seed: 4,
     file: 'src/main/network/https/controller.ts',
     changes: [{ right: '{ reason, retryAfterMs }', wrong: '{ reason, retryAfterMs: 0 }' }],
   },

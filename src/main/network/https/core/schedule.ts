@@ -15,8 +15,9 @@ export const KEEP_UNUSED_MS = 30 * DAY;
 /** Four attempts in the first hour: Let's Encrypt allows five failed validations of a host per hour. */
 const BACKOFF_MS = [MINUTE, 5 * MINUTE, 15 * MINUTE, HOUR, 2 * HOUR, 4 * HOUR];
 const BACKOFF_MAX_MS = 6 * HOUR;
-/** An expiry or a deploy shortens the backoff at most to this, which keeps within the same limit. */
+/** An expiry or a deploy shortens the backoff at most to this. */
 const HURRIED_MS = 15 * MINUTE;
+const FAILURES_PER_HOUR = 5;
 const RETRY_AFTER_MAX_MS = 7 * DAY;
 const CHECK_MS = { min: MINUTE, usual: 6 * HOUR, max: DAY };
 
@@ -27,6 +28,10 @@ export type Step = {
   readonly action: 'issue' | 'hurry' | 'check-renewal' | 'mark-used' | 'mark-unused' | 'remove';
   readonly atMs: number;
 };
+
+/** The first retries are quick, so a shortened backoff could exceed the limit in the first hour. */
+const limitEndMs = (count: number, sinceMs: number): number =>
+  count < FAILURES_PER_HOUR ? 0 : sinceMs + HOUR;
 
 export const blockedUntilMs = ({ failure }: StoredCertificate, { directory }: Authority): number =>
   failure?.directory === directory ? failure.blockedUntilMs : 0;
@@ -115,11 +120,12 @@ export function withFailure(
     BACKOFF_MS[count - 1] ?? BACKOFF_MAX_MS,
     Math.max(HURRIED_MS, Math.floor(toExpiryMs / 4)),
   );
+  const sinceMs = Math.min(stored.failure?.sinceMs ?? nowMs, nowMs);
   const failure: CertificateFailure = {
     count,
     reason,
-    sinceMs: Math.min(stored.failure?.sinceMs ?? nowMs, nowMs),
-    retryAtMs: Math.max(nowMs + waitMs, blockedMs),
+    sinceMs,
+    retryAtMs: Math.max(nowMs + waitMs, blockedMs, limitEndMs(count, sinceMs)),
     blockedUntilMs: blockedMs,
     directory,
     settings: digest,
@@ -131,7 +137,11 @@ export function withFailure(
 export function withEarlyRetry(stored: StoredCertificate, failedAtMs: number): StoredCertificate {
   const { failure } = stored;
   if (failure === undefined) return stored;
-  const earlyMs = Math.max(failedAtMs + HURRIED_MS, failure.blockedUntilMs);
+  const earlyMs = Math.max(
+    failedAtMs + HURRIED_MS,
+    failure.blockedUntilMs,
+    limitEndMs(failure.count, failure.sinceMs),
+  );
   return { ...stored, failure: { ...failure, retryAtMs: Math.min(failure.retryAtMs, earlyMs) } };
 }
 
