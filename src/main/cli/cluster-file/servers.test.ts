@@ -5,7 +5,6 @@ import {
   detectedLabels,
   PUBLIC_ADDRESS_LABEL,
 } from '../../../shared/model/networks/public-addresses.ts';
-import { timestampOf } from '../../../shared/model/time.ts';
 import { Node } from '../../../shared/wire/gen/objects.ts';
 import { NodeRole, NodeStatusState } from '../../../shared/wire/gen/types.ts';
 import { VolumePool } from '../../../shared/wire/gen/volume_jobs.ts';
@@ -96,10 +95,10 @@ test('a removed node is not told to leave if its certificate has expired', async
   const { certificatePem } = await (await testCluster()).member('gone', Role.WORKER);
   const adviceOn = (day: number, found: string): string => {
     const certificate = `certificate=${Buffer.from(certificatePem).toString('base64')}`;
-    const server = surveyed(file.servers[0] ?? assert.fail(), `${certificate}; ${found}`);
+    const now = `now=${Math.floor(Date.now() / 1000) + day * 86_400}`;
+    const server = surveyed(file.servers[0] ?? assert.fail(), `${certificate}; ${now}; ${found}`);
     const members = [{ ...server, identity: server.facts.identity ?? assert.fail() }];
-    const updatedAt = timestampOf(Date.now() + day * 86_400_000);
-    const state = { nodes: [Node.create({ meta: { updatedAt } })], silent: [], pools: new Map() };
+    const state = { nodes: [], silent: [], pools: new Map() };
     const installer = new Installer(file, FLAGS, assert.fail);
     const items = serverItems({ members, blank: [], unreachable: [] }, state, installer);
     return leftoversText(items, 'prod');
