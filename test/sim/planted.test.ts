@@ -12,6 +12,7 @@ import { LEADER_BUGS } from './leader/planted.ts';
 import { REBALANCING_BUGS } from './leader/rebalancing-bugs.ts';
 import { type Bug, BUGS, spoil } from './planted.ts';
 import { FIXED_SEEDS } from './seeds.ts';
+import { LIFE_BUGS } from './volumes/life/planted.ts';
 import { VOLUME_BUGS } from './volumes/planted.ts';
 
 const TOOL = new URL('../../tools/sim.ts', import.meta.url).pathname;
@@ -34,6 +35,7 @@ const SIMULATIONS = {
   '--rebalancing': () => import('./leader/rebalancing.ts'),
   '--jobs': () => import('./leader/jobs/simulation.ts'),
   '--volumes': () => import('./volumes/simulation.ts'),
+  '--volume-life': () => import('./volumes/life/simulation.ts'),
   '--failover': () => import('./failover/simulation.ts'),
 };
 type Mode = keyof typeof SIMULATIONS;
@@ -93,6 +95,12 @@ for (const [name, bug] of Object.entries(VOLUME_BUGS)) {
   );
 }
 
+for (const [name, bug] of Object.entries(LIFE_BUGS)) {
+  longTest(`a bug planted in the life of a volume is found: ${bug.what}`, (t) =>
+    find(t, '--volume-life', name, bug),
+  );
+}
+
 for (const [name, bug] of Object.entries(FAILOVER_BUGS)) {
   longTest(`a bug planted in leases is found: ${bug.what}`, (t) =>
     find(t, '--failover', name, bug),
@@ -106,6 +114,7 @@ const ALL_BUGS = {
   ...REBALANCING_BUGS,
   ...JOB_BUGS,
   ...VOLUME_BUGS,
+  ...LIFE_BUGS,
   ...FAILOVER_BUGS,
 };
 

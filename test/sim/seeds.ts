@@ -9,6 +9,7 @@ export const FIXED_SEEDS = {
   '--rebalancing': 8n,
   '--spread': 30n,
   '--jobs': 12n,
+  '--volume-life': 100n,
 } as const;
 
 /**

@@ -1,10 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { RUNS_LONG } from '../../support/long.ts';
 import { TEST_SEED } from '../../support/seed.ts';
 import { KINDS } from './shared-data.ts';
 import { playSeed } from './simulation.ts';
 
-const SEEDS = 60n;
+const SEEDS = RUNS_LONG ? 60n : 35n;
 const FIRST = (TEST_SEED - 1n) * SEEDS + 1n;
 
 const EXPECTED = [
@@ -38,6 +39,8 @@ test('[VOL1] [VOL2] [VOL3] [VOL4] [DATA1] [DATA3] [VMOV2] [VMOV3] [VMOV4] under 
       total.set(what, (total.get(what) ?? 0) + count);
     }
   }
+  // Only many seeds cover every event.
+  if (!RUNS_LONG) return;
   for (const what of EXPECTED) {
     assert.ok((total.get(what) ?? 0) >= 3, `"${what}" hardly happened: too little was tried`);
   }

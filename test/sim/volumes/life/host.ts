@@ -12,7 +12,7 @@ import { RpcError } from '../../../../src/shared/rpc/errors.ts';
 import { SentChanges } from '../../../../src/shared/wire/gen/consequences.ts';
 import { TaskMounts } from '../../../../src/shared/wire/gen/mounts.ts';
 import type { Task } from '../../../../src/shared/wire/gen/objects.ts';
-import { Mount, MountType } from '../../../../src/shared/wire/gen/types.ts';
+import { Mount, MountType, NodeStatusState } from '../../../../src/shared/wire/gen/types.ts';
 import type { VolumeOrder } from '../../../../src/shared/wire/gen/volumes.ts';
 import { imageOf } from '../../releases/shop.ts';
 import { type Container, mountsOf, type SimulatedEngine } from '../engine.ts';
@@ -23,6 +23,8 @@ import type { Writes } from './writes.ts';
 
 /** The leader's own limit runs in real time. */
 const ORDER_TIMEOUT_MS = 45_000;
+/** A node tries so often to delete a volume that is in use. */
+const IN_USE_ATTEMPTS = 30;
 
 /** A volume or a directory beside it. */
 export type Place = {
@@ -81,14 +83,19 @@ export class Host {
     return this.engine.id;
   }
 
+  /** Whether it is connected, and `skein node ls` says so too. */
+  get isUp(): boolean {
+    const node = this.#manager.store.view((view) => view.nodes.get(this.id));
+    return !this.engine.isCutOff && node?.status.state === NodeStatusState.READY;
+  }
+
   get places(): Place[] {
-    const host = this;
     const volumes = Array.from(this.engine.volumes, ([name, data]) => {
-      return { host, name, directory: '', data, isStandbyCopy: false };
+      return { host: this, name, directory: '', data, isStandbyCopy: false };
     });
     const directories = Array.from(this.runner.directories, ([key, { data, capturedAt }]) => {
       const [name = '', directory = ''] = key.split('.skein-');
-      return { host, name, directory, data, isStandbyCopy: capturedAt !== undefined };
+      return { host: this, name, directory, data, isStandbyCopy: capturedAt !== undefined };
     });
     return [...volumes, ...directories];
   }
@@ -151,6 +158,7 @@ export class Host {
       .map((name) => ({
         name,
         stack: this.#stacks.get(name) ?? '',
+        size: { bytes: Number(this.#isWritten(name)) },
         isLocal: !this.withOptions.has(name),
         key: this.withOptions.has(name) ? `/mnt/${name}` : '',
         ...this.runner.markers.get(name),
@@ -208,13 +216,17 @@ export class Host {
     }
   }
 
-  #complete(order: VolumeOrder): void {
+  #complete(order: VolumeOrder, attempt = 1): void {
     const { world, nodeVolumes } = this.#manager;
     const answer = (outcome: object): void =>
       void nodeVolumes
         .ask(this.id, 'CompleteOrder', { ...outcome, id: order.id })
         .catch(world.fail);
     world.after(world.upTo(1000), () => {
+      const isInUse = this.engine.running.some(
+        ({ task }) => mountsOf(task)[0]?.source === order.name,
+      );
+      if (isInUse && attempt < IN_USE_ATTEMPTS) return this.#complete(order, attempt + 1);
       if (!this.engine.isCutOff) return answer(this.#carryOut(order));
       world.after(ORDER_TIMEOUT_MS, () => answer({ error: 'the node did not respond' }));
     });

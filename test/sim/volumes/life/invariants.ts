@@ -7,12 +7,16 @@ import type { Found } from '../../../../src/main/status/problems/source.ts';
 import type { World } from '../../world.ts';
 import { type Container, mountsOf } from '../engine.ts';
 import type { Host, Place } from './host.ts';
-import type { Part, Project } from './project.ts';
+import type { Kind, Part, Project } from './project.ts';
 import type { Write, Writes } from './writes.ts';
 
 /** How long a problem may take to say that a task has started without its data. */
 const PROBLEM_MS = 60_000;
-const LOSS_CODES: ReadonlySet<string> = new Set(['data-lost', 'data-left-behind', 'data-split']);
+/** Only these kinds may be left on a lost node without a command, and these problems then say so. */
+const LOSS_CODES: Partial<Record<Kind, string>> = {
+  "an image's VOLUME": 'data-left-behind',
+  'a sent directory': 'volume-diverged',
+};
 
 /** What a command has said about a volume's writes. It also holds for those that are made while it is carried out. */
 export type Statement = {
@@ -49,9 +53,12 @@ const rangeOf = (writes: readonly Write[]): string =>
 
 export class Invariants {
   readonly #around: Around;
-  readonly #statements = new Set<Statement>();
+  /** With the hosts that were down when it was made. */
+  readonly #statements = new Map<Statement, readonly Host[]>();
   /** The containers that still write to data that was given up, such as on a node that is cut off. */
   readonly #stale = new WeakMap<Container, { readonly deletes: boolean }>();
+  /** The directories that a command has named for deletion. */
+  readonly #named = new Set<string>();
   #suspicions: Suspicion[] = [];
   /** At the last check. */
   #places: readonly Place[] = [];
@@ -70,8 +77,15 @@ export class Invariants {
 
   /** Returns a function that withdraws the statement, for a command that was refused. */
   note(statement: Statement): () => void {
-    this.#statements.add(statement);
+    this.#statements.set(
+      statement,
+      this.#around.hosts.filter((host) => !host.isUp),
+    );
     return () => void this.#statements.delete(statement);
+  }
+
+  noteDeletion(places: readonly Place[]): void {
+    for (const place of places) this.#named.add(titleOf(place));
   }
 
   write(host: Host, container: Container): void {
@@ -113,7 +127,8 @@ export class Invariants {
       for (const write of missed) write.isGivenUp = true;
       this.#markStale(part, false, (other) => other !== host);
     }
-    this.#returnTo(found);
+    // A reader may be shown data that a reset has given up, which does not take the reset back.
+    if (!mount.readonly) this.#returnTo(found);
   }
 
   /** Fails unless a problem soon names each start without the newest data. */
@@ -122,7 +137,7 @@ export class Invariants {
     this.#suspicions = this.#suspicions.filter(({ part, text, untilMs }) => {
       const problem = problems.find(
         ({ code, name }) =>
-          LOSS_CODES.has(code) && (name === part.name || project.partOf(name) === part),
+          code === LOSS_CODES[part.kind] && (name === part.name || project.partOf(name) === part),
       );
       if (problem !== undefined) count(`a start that ${problem.code} explains (${part.kind})`);
       else assert.ok(world.nowMs < untilMs, `${text}, and no command or problem has said so`);
@@ -142,7 +157,7 @@ export class Invariants {
         !last || now.some((each) => each.data === data || writes.lastIn(each.data)?.parent === last)
       );
     };
-    const changed = before.filter((place) => !isKept(place));
+    const changed = before.filter((place) => !isKept(place) && !this.#named.has(titleOf(place)));
     if (changed.length === 0) return;
     const left = writes.in(...now.map(({ data }) => data));
     for (const place of changed) {
@@ -175,7 +190,9 @@ export class Invariants {
   }
 
   #statementsOn(write: Write): Statement[] {
-    return [...this.#statements].filter(({ part, covers }) => part === write.part && covers(write));
+    return [...this.#statements.keys()].filter(
+      ({ part, covers }) => part === write.part && covers(write),
+    );
   }
 
   /** Tasks have this data again, so later ones must find it. */
@@ -197,7 +214,7 @@ export class Invariants {
 
   #closeStatements(): void {
     const { world, writes, hosts } = this.#around;
-    for (const statement of this.#statements) {
+    for (const [statement, away] of this.#statements) {
       if (!statement.isCarriedOut()) continue;
       const { part, covers, deletes = false, chosen } = statement;
       this.#statements.delete(statement);
@@ -205,7 +222,7 @@ export class Invariants {
         write.isGivenUp = true;
         write.isDoomed ||= deletes;
       }
-      this.#markStale(part, deletes, ({ engine }) => engine.isCutOff);
+      this.#markStale(part, deletes, (host) => deletes || !host.isUp || away.includes(host));
       if (!hosts.some(({ engine }) => engine.volumes.values().some((data) => data === chosen)))
         continue;
       this.#returnTo(writes.in(chosen));

@@ -60,6 +60,7 @@ export class Life {
 
   async open(taskHistory: number): Promise<void> {
     await this.cluster.open(taskHistory);
+    await this.manager.load();
     await this.cluster.write(createTarget);
     for (const host of this.hosts) host.start();
     this.#tick(0);
@@ -95,6 +96,7 @@ export class Life {
     invariants.checkStart(host, container);
     invariants.write(host, container);
     host.report();
+    this.#readProblems();
     if (user === 'job' || user === 'run') later(2000, () => engine.complete(container));
   }
 
@@ -108,6 +110,11 @@ export class Life {
         for (const container of host.engine.running) invariants.write(host, container);
       host.report();
     }
+    this.#readProblems();
+  }
+
+  #readProblems(): void {
+    const { world, invariants } = this;
     if (!invariants.awaitsProblem) return;
     this.manager
       .problems()

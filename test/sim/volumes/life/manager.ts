@@ -1,9 +1,10 @@
 /** The manager's real services for stacks and volumes, and a client of them, in virtual time. */
+import assert from 'node:assert/strict';
 import { encode } from '../../../../src/main/cluster/rpc/calls.ts';
 import type { LocalCall } from '../../../../src/main/cluster/rpc/local-calls.ts';
 import { implement, type Implementation } from '../../../../src/main/cluster/rpc/service.ts';
 import { statusOf } from '../../../../src/main/cluster/rpc/status.ts';
-import { StoreError } from '../../../../src/main/cluster/store/transaction.ts';
+import { type Store, StoreError } from '../../../../src/main/cluster/store/transaction.ts';
 import { Calls, callerOf } from '../../../../src/main/orchestration/dispatcher/testing/calls.ts';
 import { releaseClient } from '../../../../src/main/runtime/manager/release-client.ts';
 import { leftAnonymousVolumes } from '../../../../src/main/status/problems/data/anonymous-volumes.ts';
@@ -30,13 +31,9 @@ import type { World } from '../../world.ts';
 import type { VolumeCluster } from '../cluster.ts';
 import type { BackupTarget } from './backups.ts';
 
-// The services load these when they are first called. Virtual time would pass while that reads the disk.
-await import('../../../../src/main/orchestration/leader/runs/spec.ts');
-await import('../../../../src/main/workloads/volumes/stack-removal.ts');
-await import('../../../../src/shared/spec/volume-settings.ts');
-
 export class Manager {
   readonly world: World;
+  readonly store: Store;
   readonly client: Cluster;
   readonly nodeVolumes: Calls<'NodeVolumes'>;
   readonly mounts: Calls<'Mounts'>;
@@ -48,6 +45,7 @@ export class Manager {
 
   constructor({ world, stage }: VolumeCluster, target: BackupTarget) {
     this.world = world;
+    this.store = stage.store;
     void Promise.allSettled([this.#ended.promise]);
     const leader = stage.leader();
     const context = (this.#context = { ...leader.acceptVolumeReports(), sleep: this.#sleep });
@@ -82,6 +80,14 @@ export class Manager {
       target.begin(term);
       return [releaseJudge(term, async () => this.#clientFor(term.signal))];
     };
+  }
+
+  /** These calls load their code when they are first made. Virtual time must not pass during that. */
+  async load(): Promise<void> {
+    const { runs, volumes } = this.client;
+    await assert.rejects(runs.CreateRun({}), RpcError);
+    await assert.rejects(volumes.RemoveStackData({}), RpcError);
+    await assert.rejects(volumes.SetSettings({}), RpcError);
   }
 
   /** Ends the commands that a failed run has left waiting. Their locks have real timers. */
@@ -149,12 +155,15 @@ export class Manager {
 
   #clientFor(signal: AbortSignal) {
     const { store, env } = this.#context;
-    const confirmRead = () => Promise.resolve();
     const untilEnd = (work: Promise<void>) => Promise.race([work, this.#ended.promise]);
     const sleep: Clock['sleep'] = (...wait) => untilEnd(this.#sleep(...wait));
     const next = (call: LocalCall) => untilEnd(this.#call(call));
     const clock = { nowMs: this.world.time.nowMs, sleep };
-    return releaseClient({ store, nowMs: env.nowMs, confirmRead, next }, signal, clock);
+    return releaseClient(
+      { store, nowMs: env.nowMs, confirmRead: () => Promise.resolve(), next },
+      signal,
+      clock,
+    );
   }
 
   readonly #call = async ({ path, request, metadata, signal, write }: LocalCall): Promise<void> => {

@@ -32,6 +32,8 @@ export async function playSeed(seed: bigint, listen?: Listen): Promise<RunResult
   const world = new World(seed, listen, EPOCH_MS);
   const random = new Choices(~seed);
   const life = new Life(world, random);
+  // Lists of tasks and the steps of a deploy measure their own duration, which would keep a seed from repeating.
+  Object.defineProperty(performance, 'now', { value: world.time.nowMs, configurable: true });
   let failure: Error | null = null;
   try {
     await new Run(life, random).play();
@@ -40,6 +42,7 @@ export async function playSeed(seed: bigint, listen?: Listen): Promise<RunResult
     world.note(`FAILED: ${failure.message}`);
     for (const line of life.cluster.stage.store.view(linesOf)) world.note(line);
   }
+  Reflect.deleteProperty(performance, 'now');
   const digest = world.digest();
   // That cancels the real timers of orders that are still open.
   life.cluster.stage.end();
@@ -168,10 +171,9 @@ class Run {
   }
 
   /** A node with a volume fails, sometimes with its disk, and the user recovers. */
-  async #loseNode(): Promise<unknown> {
+  async #loseNode(holders: readonly Host[]): Promise<unknown> {
     const { world, invariants, count, user } = this.#life;
     const random = this.#random;
-    const holders = this.#living.filter(({ engine }) => engine.volumes.size > 0);
     const host = random.pick(holders.length > 0 ? holders : this.#living);
     const isForGood = this.#living.length > 2 && random.chance(40);
     world.note(`${host.id} is lost${isForGood ? ' with its disk' : ''}`);
@@ -221,15 +223,16 @@ class Run {
     },
     'a volume is no longer mounted': async () => {
       const { user } = this.#life;
-      const part = this.#part();
-      if (part.kind === 'own' && this.#random.chance(60)) {
+      const own = this.#life.project.parts.slice(0, 2).find(({ kind }) => kind === 'own');
+      const part = own ?? this.#part();
+      if (own !== undefined && this.#random.chance(75)) {
         part.isProtected = true;
         await this.#try('a volume is declared external', () => user.deploy());
       }
       const { users } = part;
       part.users = [];
       await user.deploy().finally(() => (part.users = users));
-      if (this.#random.chance(40))
+      if (this.#random.chance(70))
         await this.#try('stack rm --volumes', () => this.#removeWithData());
     },
     'an undo': () => this.#undo(this.#random.chance(40)),
@@ -274,12 +277,16 @@ class Run {
     'a move': () => this.#move(),
     'a clock step, a move and a lost node': async () => {
       if (!this.#hasClockSteps) return this.#move();
-      const { world } = this.#life;
-      this.#stepClock(this.#random.chance(30) ? this.#random.pick(this.#living) : undefined);
-      await world.pause(3000);
-      if ((await this.#move()) === false) return false;
-      await world.pause(this.#random.pick([20_000, 70_000]));
-      return this.#loseNode();
+      const { world, user, cluster } = this.#life;
+      return this.#withVolume(async (volume) => {
+        await user.setCopies(volume, 1);
+        this.#stepClock(this.#random.chance(30) ? this.#random.pick(this.#living) : undefined);
+        await world.pause(3000);
+        await user.move(volume, '');
+        await world.pause(this.#random.pick([20_000, 70_000]));
+        const homeId = cluster.records(volume.name)[0]?.home?.nodeId;
+        return this.#loseNode(this.#living.filter(({ id }) => id === homeId));
+      });
     },
     'a drain': async () => {
       const { manager, world, cluster } = this.#life;
@@ -291,7 +298,8 @@ class Run {
       const active = { ...spec, availability: ACTIVE };
       await control.UpdateNode({ nodeId, nodeVersion: meta?.version, spec: active });
     },
-    'a node is lost': () => this.#loseNode(),
+    'a node is lost': () =>
+      this.#loseNode(this.#living.filter(({ engine }) => engine.volumes.size > 0)),
     'a reset': () => this.#withVolume((volume) => this.#life.user.reset(volume), isLost),
     'an election': async () => this.#life.cluster.stage.begin(),
     "a step of the leader's clock": async () => this.#hasClockSteps && this.#stepClock(undefined),

@@ -19,7 +19,6 @@ import { durationOf } from '../../../../src/shared/model/time.ts';
 import { Code, RpcError } from '../../../../src/shared/rpc/errors.ts';
 import { containerOf } from '../../../../src/shared/spec/edit.ts';
 import { ServiceSpec } from '../../../../src/shared/wire/gen/specs.ts';
-import { NodeStatusState } from '../../../../src/shared/wire/gen/types.ts';
 import type { NamedVolume } from '../../../../src/shared/wire/gen/volumes.ts';
 import type { Life } from './life.ts';
 import type { Statement } from './invariants.ts';
@@ -83,7 +82,13 @@ export class User {
     }
   }
 
+  /** A count of 0 is the command that deletes the standby copies. */
   async setCopies({ name }: NamedVolume, count: number): Promise<void> {
+    const { invariants } = this.#life;
+    if (count === 0)
+      invariants.noteDeletion(
+        invariants.places.filter((each) => each.name === name && each.isStandbyCopy),
+      );
     const settings = { copies: { count, every: durationOf(20_000) } };
     await this.#client.volumes.SetSettings({ name, settings, parts: ['copies'] });
   }
@@ -137,15 +142,12 @@ export class User {
 
   /** "Everything written after ... will be lost." */
   async failOver({ id }: NamedVolume): Promise<void> {
-    const { world, writes, invariants, cluster } = this.#life;
+    const { world, writes, invariants } = this.#life;
     const { names, dataAt, source } = await this.#client.volumes.FailOver({ id, dryRun: true });
     const statedMs = hostDate(dataAt).getTime();
     const ageMs = world.time.nowMs() - statedMs;
     world.note(`failover of ${names.join()} to the copy on ${source?.nodeId}, ${ageMs} ms old`);
-    const isUp = (nodeId: string): boolean =>
-      cluster.stage.store.view((view) => view.nodes.get(nodeId))?.status.state ===
-      NodeStatusState.READY;
-    const copies = invariants.places.filter((place) => place.isStandbyCopy && isUp(place.host.id));
+    const copies = invariants.places.filter((place) => place.isStandbyCopy && place.host.isUp);
     const copied = writes.in(...copies.map(({ data }) => data));
     // A wrong clock makes the stated time wrong, but the command still promises the newest copy.
     const covers = (write: Write): boolean =>
@@ -168,13 +170,16 @@ export class User {
 
   /** "The older data of volume NAME on node NODE will be deleted." */
   async removeSetAside({ id, name, record }: NamedVolume, directory: string): Promise<void> {
-    const { writes } = this.#life;
-    const { place, pending } = record?.setAside.find((each) => each.directory === directory) ?? {};
+    const { writes, invariants } = this.#life;
+    const named = invariants.places.filter(
+      (each) => each.name === name && each.directory === directory,
+    );
     const current = writes.in(this.#dataIn(name, '', record?.home?.nodeId));
-    const older = writes.in(pending ? undefined : this.#dataIn(name, directory, place?.nodeId));
-    await this.#client.volumes.RemoveSetAside({ id, directory }).finally(() => {
-      for (const write of older.difference(current)) write.isDoomed = write.isGivenUp = true;
-    });
+    const older = writes.in(...named.map(({ data }) => data)).difference(current);
+    invariants.noteDeletion(named);
+    await this.#announce(this.#about([name], { covers: (write) => older.has(write) }), () =>
+      this.#client.volumes.RemoveSetAside({ id, directory }),
+    );
   }
 
   removeStack(): Promise<void> {
