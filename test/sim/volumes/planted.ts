@@ -51,7 +51,12 @@ export const VOLUME_BUGS: Readonly<Record<string, Bug>> = {
     what: 'a failover states a later time than its copy has',
     seed: 11,
     file: 'src/main/workloads/volumes/moves/failover.ts',
-    changes: [{ right: '.map(({ atMs }) => atMs)', wrong: '.map(({ atMs }) => atMs + 20_000)' }],
+    changes: [
+      {
+        right: '.at(-1)?.at,',
+        wrong: '.map(({ at }) => ({ ...at, seconds: at.seconds + 20 })).at(-1),',
+      },
+    ],
   },
   'data-directory-not-awaited': {
     what: 'a task waits for its predecessor on a named volume only',
