@@ -90,7 +90,7 @@ export class Checks {
     if (action === 'create' && isAssignment(change))
       checkPlacedEarly(row, nodeAt(row, changes, view));
     checkProgress(change);
-    checkSlot(row, view);
+    checkSlot(row, view, action === 'create');
     const isStopped = !isWanted(row) && !hasEnded(row);
     if (isStopped) this.#stopped.add(row.id);
     const mayStart = row.desiredState === TaskState.RUNNING;
@@ -221,7 +221,7 @@ function checkProgress(change: TaskChange): void {
 }
 
 /** A slot has at most two live tasks. They are of one version only while the node of one is down (LIVE9), or in a move (SVC50). */
-function checkSlot(row: TaskRow, view: View): void {
+function checkSlot(row: TaskRow, view: View, isNew: boolean): void {
   const service = view.services.get(row.serviceId);
   if (service === undefined || !isWanted(row)) return;
   const slot = `${nameOf(service)}.${slotOf(row, service)}`;
@@ -229,10 +229,12 @@ function checkSlot(row: TaskRow, view: View): void {
   assert.ok(alive.length <= 2, `${alive.length} tasks are to run in ${slot}`);
   const versions = new Set(alive.map(({ specVersion }) => specVersion));
   const isReplacing = alive.some(({ nodeId }) => nodeId !== '' && isDead(view.nodes.get(nodeId)));
+  // When that node returns, other writes may commit before the unplaced replacement is withdrawn.
+  const mayBeWithdrawn = !isNew && alive.some(({ nodeId }) => nodeId === '');
   const isMoving = (): boolean =>
     alive.some((next) => alive.some(({ id }) => id === movedFrom(next)));
   assert.ok(
-    versions.size === alive.length || isReplacing || isMoving(),
+    versions.size === alive.length || isReplacing || mayBeWithdrawn || isMoving(),
     `${slot} has two tasks of one version`,
   );
 }
