@@ -18,6 +18,7 @@ import type { TaskRow } from '../../cluster/store/view.ts';
 import { dependenciesOf } from './core/assignments.ts';
 import { Bench, needing } from './testing/bench.ts';
 import type { Inbox } from './testing/calls.ts';
+import { LIGHT_TRAFFIC } from './traffic.ts';
 
 const { PENDING, ASSIGNED, RUNNING, COMPLETE, SHUTDOWN, REMOVE } = TaskState;
 const NODES = ['n1', 'n2'];
@@ -154,6 +155,8 @@ class Reader {
     this.resume();
     while (!this.model.tasks.has(taskId)) {
       assert.ok(this.#inbox);
+      // A batching window would never end on a clock that stands still.
+      this.#bench.block(LIGHT_TRAFFIC.periodMs);
       this.model.apply(await this.#inbox.next());
     }
   }
