@@ -1,11 +1,15 @@
 /** What a node is sent, and that it is sent when it must be and not otherwise. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { AssignmentsMessageType } from '../../../shared/wire/gen/dispatcher.ts';
+import {
+  type AssignmentsMessage,
+  AssignmentsMessageType,
+} from '../../../shared/wire/gen/dispatcher.ts';
 import { Secret, Task } from '../../../shared/wire/gen/objects.ts';
 import { TaskState, TaskStatus } from '../../../shared/wire/gen/types.ts';
 import { BURST } from './pace.ts';
 import { Bench, changesOf, needing } from './testing/bench.ts';
+import type { Inbox } from './testing/calls.ts';
 import { LIGHT_TRAFFIC } from './traffic.ts';
 
 const { COMPLETE, INCREMENTAL } = AssignmentsMessageType;
@@ -88,6 +92,29 @@ test('[DSP22] a large message does not wait for the batching window', async () =
     }
   });
   assert.equal((await inbox.next()).changes.length, BURST.tasksPerStream);
+});
+
+test('[DSP23] a small change overtakes the messages of a large one, unless there are many', async () => {
+  const nodeIds = Array.from({ length: 30 }, (_, i) => `n${i}`);
+  await using bench = await Bench.open(nodeIds);
+  const inboxes: Inbox<AssignmentsMessage>[] = [];
+  for (const nodeId of nodeIds) inboxes.push((await open(bench, nodeId)).inbox);
+  await bench.write((tx) => {
+    const status = { state: TaskState.ASSIGNED };
+    for (const nodeId of nodeIds)
+      tx.tasks.create(Task.create({ id: `large-${nodeId}`, nodeId, serviceId: 'large', status }));
+  });
+  // No time passes, so the last nodes stay in the queue.
+  const sentTo = async (at: number): Promise<string[]> => {
+    await bench.createTask(`small${at}`, { nodeId: `n${at}`, serviceId: `small${at}` });
+    await bench.pass(0);
+    return inboxes[at]?.messages.flatMap(changesOf) ?? [];
+  };
+  for (let at = 29; at > 29 - LIGHT_TRAFFIC.events; at -= 1)
+    assert.deepEqual(await sentTo(at), [`update task/large-n${at}`, `update task/small${at}`]);
+  assert.deepEqual(await sentTo(20), []);
+  await bench.pass(BURST.holdMs);
+  for (const inbox of inboxes) assert.equal((await inbox.next()).type, INCREMENTAL);
 });
 
 test('[DSP9] a task is sent whole, with what the store says', async () => {

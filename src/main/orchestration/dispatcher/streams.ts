@@ -13,7 +13,14 @@ export type Stream = {
   readonly sessionId: string;
   readonly flag: WakeFlag;
 };
-export type AssignmentStream = Stream & { readonly assignments: NodeAssignments };
+export type AssignmentStream = Stream & {
+  readonly assignments: NodeAssignments;
+  /** Ends its wait for its turn to send, if it waits. */
+  leaveQueue?: () => void;
+};
+
+/** A commit that assigns or changes at most this many tasks of a service is a small change of that service. */
+export const SMALL_CHANGE_TASKS = 10;
 
 class ByNode<S extends Stream> {
   readonly #streams = new Map<string, Set<S>>();
@@ -46,11 +53,19 @@ export class Streams {
   assigned = 0;
   readonly sessions = new ByNode<Stream>();
   readonly assignments = new ByNode<AssignmentStream>();
+  /** By service ID, the streams of the last commit's tasks: one for each task, until the change is not small. */
+  readonly #marked = new Map<string, AssignmentStream[]>();
+
+  /** The streams of each small change in the last commit. */
+  smallChanges(): Iterable<readonly AssignmentStream[]> {
+    return this.#marked.values().filter(({ length }) => length <= SMALL_CHANGE_TASKS);
+  }
 
   /** Marks the streams that a commit affects. Returns the IDs of changed or removed nodes. */
   commit(commit: Commit): string[] {
     const changed: string[] = [];
     this.assigned = 0;
+    this.#marked.clear();
     for (const change of commit.changes) {
       if (change.kind === 'task') this.#task(change);
       else if (change.kind === 'cluster') this.markSessions();
@@ -70,12 +85,21 @@ export class Streams {
       else if (change.action === 'create' || change.old.state < TaskState.ASSIGNED) {
         stream.assignments.add(row.id);
         this.assigned += 1;
-      } else if (mustSend(change.old, row)) stream.assignments.change(row.id);
-      else if (row.state > TaskState.RUNNING && change.old.state <= TaskState.RUNNING) {
+        this.#count(row.serviceId, stream);
+      } else if (mustSend(change.old, row)) {
+        stream.assignments.change(row.id);
+        this.#count(row.serviceId, stream);
+      } else if (row.state > TaskState.RUNNING && change.old.state <= TaskState.RUNNING) {
         stream.assignments.end(row.id);
       }
       if (stream.assignments.pending) stream.flag.set();
     }
+  }
+
+  #count(serviceId: string, stream: AssignmentStream): void {
+    const streams = this.#marked.get(serviceId);
+    if (streams === undefined) this.#marked.set(serviceId, [stream]);
+    else if (streams.length <= SMALL_CHANGE_TASKS) streams.push(stream);
   }
 
   /** Sends every session its message again: the set of managers or the cluster has changed. */
