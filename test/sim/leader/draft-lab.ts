@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { Allocation } from '../../../src/main/orchestration/leader/allocation/allocation.ts';
 import { Placement } from '../../../src/main/orchestration/leader/placement/placement.ts';
+import { DRAFTS } from '../../../src/main/orchestration/leader/services/early-placement.ts';
 import { Services } from '../../../src/main/orchestration/leader/services/services.ts';
 import type { NodeCalls } from '../../../src/main/orchestration/leader/services/slots.ts';
 import { LeaderLab } from '../../../src/main/orchestration/leader/testing/lab.ts';
@@ -36,8 +37,9 @@ export class Lab extends LeaderLab {
   placement: Placement | undefined;
   allocation: Allocation | undefined;
   #calls: NodeCalls | undefined;
+  #limits = DRAFTS;
 
-  static async start(isEarly = true, calls?: NodeCalls): Promise<Lab> {
+  static async start(isEarly = true, calls?: NodeCalls, limits = DRAFTS): Promise<Lab> {
     const lab = new Lab();
     lab.store.watch(({ changes }) => {
       for (const { kind, action, object } of changes)
@@ -54,6 +56,7 @@ export class Lab extends LeaderLab {
       for (const id of NODES) tx.nodes.create(Node.create({ id, status, description }));
     });
     lab.#calls = calls;
+    lab.#limits = limits;
     await lab.elect(isEarly);
     return lab;
   }
@@ -69,7 +72,9 @@ export class Lab extends LeaderLab {
         leading,
         openPlacement(this, this.threads),
       ));
-      const early = isEarly ? { placement, allocation: allocation.drafts } : undefined;
+      const early = isEarly
+        ? { placement, allocation: allocation.drafts, limits: this.#limits }
+        : undefined;
       return [new Services(leading, this.#calls, early), allocation, placement];
     });
     await this.open();

@@ -42,7 +42,7 @@ import { LeaseBoard } from '../../../src/main/workloads/volumes/leases/lease-boa
 import { leasedVolumes } from '../../../src/main/workloads/volumes/leases/leased-volumes.ts';
 
 /** So small that a service of a few tasks needs several waves, and two services reach the maximum. */
-const FEW_DRAFTS = { ...DRAFTS, atOnce: 2, perWave: 4, max: 7 };
+const FEW_DRAFTS = { ...DRAFTS, atOnce: 2, perWave: 4, few: 1, max: 7 };
 
 /** The manager's process. */
 export type Host = {

@@ -31,13 +31,16 @@ import type { Part } from '../rows.ts';
 import { taskName, tasksPerWrite } from './batch.ts';
 import { taskTemplate } from './core/task-template.ts';
 import { DRAFTS_KEY } from './keys.ts';
+import { WaveQueue } from './wave-queue.ts';
 
 export const DRAFTS = {
   /** Drafts made before yielding. */
   atOnce: 1000,
   perWave: 20_000,
-  /** Of all services together. */
-  max: 100_000,
+  /** A wave of at most this many drafts waits for no other wave. */
+  few: 10,
+  /** Larger waves wait while this many drafts are open, and their writes while this many tasks are uncommitted. */
+  max: 2000,
   /** How long a wave waits for the threads. */
   timeoutMs: 2000,
   /** After a timeout, no drafts are made for this long. */
@@ -74,14 +77,14 @@ export class EarlyPlacement {
   readonly #reservers: Reservers;
   readonly #limits: typeof DRAFTS;
   readonly #deadlines = new Set<Deadline>();
-  /** The number of slots in all open waves. */
-  #open = 0;
+  readonly #queue: WaveQueue;
   #pausedUntilMs = 0;
 
   constructor(leading: Leading, { limits = DRAFTS, ...reservers }: EarlyOptions) {
     this.#leading = leading;
     this.#reservers = reservers;
     this.#limits = limits;
+    this.#queue = new WaveQueue(limits.max);
   }
 
   /** Whether the service may have drafts now. */
@@ -96,22 +99,31 @@ export class EarlyPlacement {
 
   /** @returns the slots that got no task */
   *place(fill: Fill, all: Iterable<number>): Part<Iterable<number>> {
-    const { perWave, max, timeoutMs } = this.#limits;
+    const { perWave, few } = this.#limits;
     const rest = Iterator.from(all);
     for (;;) {
-      let slots = takeFrom(rest, Math.min(perWave, max - this.#open));
+      const slots = takeFrom(rest, perWave);
       if (slots.length === 0) return rest;
-      const deadlineMs = this.#leading.env.nowMs() + timeoutMs;
-      while (slots.length > 0) {
-        const wave = this.#begin(fill);
-        if (wave === undefined) return chain(slots, rest);
-        const asked = slots.length;
-        slots = yield* this.#run(wave, slots, deadlineMs);
-        if (!fill.isCurrent()) return [];
-        const mayRetry = (isLost(wave) || slots.length < asked / 2) && this.#nowMs < deadlineMs;
-        if (slots.length > 0 && !mayRetry) return chain(slots, rest);
-      }
+      const wave = this.#placeWave(fill, slots);
+      const left = yield* slots.length <= few ? wave : this.#queue.inTurn(slots.length, wave);
+      if (!fill.isCurrent()) return [];
+      if (left.length > 0) return chain(left, rest);
     }
+  }
+
+  /** Tries again as long as that is promising. @returns the slots that got no task */
+  *#placeWave(fill: Fill, all: readonly number[]): Part<readonly number[]> {
+    const deadlineMs = this.#nowMs + this.#limits.timeoutMs;
+    let slots = all;
+    while (slots.length > 0 && fill.isCurrent()) {
+      const wave = this.#begin(fill);
+      if (wave === undefined) break;
+      const asked = slots.length;
+      slots = yield* this.#run(wave, slots, deadlineMs);
+      const mayRetry = (isLost(wave) || slots.length < asked / 2) && this.#nowMs < deadlineMs;
+      if (!mayRetry) break;
+    }
+    return slots;
   }
 
   /** Ends the waits that have timed out. Returns the time of the next timeout. */
@@ -168,7 +180,6 @@ export class EarlyPlacement {
     const { env } = this.#leading;
     const { atOnce } = this.#limits;
     let unused: readonly Draft[];
-    this.#open += slots.length;
     try {
       for (let at = 0; at < slots.length; at += atOnce) {
         if (at > 0) yield undefined;
@@ -183,7 +194,6 @@ export class EarlyPlacement {
       yield* this.#write(wave);
     } finally {
       // Also after a failed write, and at the end of the term.
-      this.#open -= slots.length;
       unused = this.#unusedOf(wave);
       for (const reservation of wave.reservations) reservation.end(unused);
     }
@@ -227,6 +237,10 @@ export class EarlyPlacement {
       });
     let perWrite: number | undefined;
     for (let at = 0; at < ordered.length && wave.isCurrent(); at += perWrite ?? 1) {
+      if (ordered.length > this.#limits.few && this.#isLogBehind()) {
+        yield this.#leading.store.settled();
+        if (!wave.isCurrent()) return;
+      }
       yield (tx) => {
         const template = templateOf(tx);
         perWrite ??= ordered.length === 1 ? 1 : tasksPerWrite(Task.encode(template).length);
@@ -241,6 +255,12 @@ export class EarlyPlacement {
     }
   }
 
+  /** Whether a write of another service would wait long for its commit. */
+  #isLogBehind(): boolean {
+    const { store } = this.#leading;
+    return store.head(taskCount) - store.view(taskCount) >= this.#limits.max;
+  }
+
   /** The drafts that are not tasks. A write may have been rejected, so the head decides. */
   #unusedOf({ drafts, written }: Wave): readonly Draft[] {
     const created = this.#leading.store.head((head) =>
@@ -251,6 +271,8 @@ export class EarlyPlacement {
     return drafts.filter((draft) => !used.has(draft));
   }
 }
+
+const taskCount = ({ tasks }: View): number => tasks.size;
 
 const isLost = ({ reservations }: Wave): boolean => reservations.some((one) => one.isLost());
 
