@@ -29,13 +29,14 @@ test('a node that connects to a long-standing leader has time for its first repo
   board.stop();
 });
 
+const on = (nodeId: string) => VolumeRecord.create({ name: 'data', home: { nodeId } });
+
 test('a node learns of its first volume, and of the loss of its last', async () => {
   const { store } = open();
   const board = boardOf(store);
   board.start();
   const calls = new Calls('VolumeJobs', [board.implementation]);
   const streams = ['a', 'b'].map((nodeId) => calls.open(nodeId, 'WatchJobs', {}));
-  const on = (nodeId: string) => VolumeRecord.create({ name: 'data', home: { nodeId } });
   await turn();
   await store.update((tx) => volumeRecords.create(tx, 'record', on('a')));
   await turn();
