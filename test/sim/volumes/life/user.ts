@@ -13,7 +13,9 @@ import {
   removeStackWithData,
 } from '../../../../src/shared/client/deploy/remove.ts';
 import { decodeSpec } from '../../../../src/shared/client/deploy/steps.ts';
+import { backedUpMountOf } from '../../../../src/shared/model/backups/anonymous-mounts.ts';
 import { restorePoints } from '../../../../src/shared/model/backups/restore-points.ts';
+import { ANONYMOUS } from '../../../../src/shared/model/data/node-data.ts';
 import { hostDate } from '../../../../src/shared/model/host-time.ts';
 import { durationOf } from '../../../../src/shared/model/time.ts';
 import { Code, RpcError } from '../../../../src/shared/rpc/errors.ts';
@@ -113,7 +115,10 @@ export class User {
     const choice = { id, target: '', separately: false, note };
     const { planned, failures } = await planNamed(this.#client, [reference], choice);
     if (failures[0] !== undefined) throw failures[0];
-    const said = planned.flatMap(({ name, backup }) => this.#replacement(name, backup.id));
+    // An anonymous volume that its service had left behind is restored too, but no task gets it.
+    const said = planned
+      .filter(({ backup }) => !ANONYMOUS.test(backup.name) || backedUpMountOf(backup) !== undefined)
+      .flatMap(({ name, backup }) => this.#replacement(name, backup.id));
     await this.#announce(said, () => beginRestores(this.#client, planned, '', note));
   }
 
