@@ -133,6 +133,14 @@ test('[VOL15] readers are not tied to the empty volumes that they have created',
   assert.deepEqual(await lab.start('db', { ...READER, replicas: 3 }), ['n1', 'n2', 'n3']);
 });
 
+test('[VOL14] a volume that is empty on several nodes follows its first writer', async () => {
+  const lab = await Lab.with({ n2: 'n2#1', n3: 'n3#1' });
+  assert.deepEqual(await lab.start('db', { ...READER, replicas: 2 }), ['n2', 'n3']);
+  const [nodeId] = await lab.start('writer');
+  const [record] = lab.records();
+  assert.deepEqual([record?.mode, record?.home?.nodeId], [VolumeMode.FOLLOW, nodeId]);
+});
+
 test('[VOL14] tasks stay on the nodes that have a plain volume, and readers use them all', async () => {
   const lab = await Lab.with({ n2: FILES, n3: FILES });
   assert.deepEqual(await lab.start('db', { ...READER, replicas: 2 }), ['n2', 'n3']);

@@ -21,7 +21,6 @@ import { durationOf } from '../../../../src/shared/model/time.ts';
 import { Code, RpcError } from '../../../../src/shared/rpc/errors.ts';
 import { containerOf } from '../../../../src/shared/spec/edit.ts';
 import { ServiceSpec } from '../../../../src/shared/wire/gen/specs.ts';
-import { VolumeMode } from '../../../../src/shared/wire/gen/volume_records.ts';
 import type { NamedVolume } from '../../../../src/shared/wire/gen/volumes.ts';
 import type { Life } from './life.ts';
 import type { Statement } from './invariants.ts';
@@ -65,23 +64,9 @@ export class User {
 
   async deploy({ crashes = false, atomic = false } = {}): Promise<void> {
     const { project, world } = this.#life;
-    const onNote = (text: string): void => {
-      world.note(`deploy: ${text}`);
-      const [, name] = /^volume (\S+) has mode loose/.exec(text) ?? [];
-      if (name !== undefined) this.#noteLoose(name);
-    };
+    const onNote = (text: string): void => world.note(`deploy: ${text}`);
     const options = { ...OPTIONS, atomic, prune: true, acceptsDangers: true, onNote };
     await deployStack(this.#client, project.nextRelease(crashes), options);
-  }
-
-  /** "... so its task may start on another node without the data." That holds as long as the mode does. */
-  #noteLoose(name: string): void {
-    const { invariants, cluster, count } = this.#life;
-    const isCarriedOut = (): boolean =>
-      cluster.records(name).every(({ mode }) => mode !== VolumeMode.LOOSE);
-    count('a deploy warns of a loose volume');
-    for (const said of this.#about([name], { covers: this.#isIn([name]) }))
-      invariants.note({ ...said, isCarriedOut });
   }
 
   async rollBack(): Promise<void> {

@@ -132,7 +132,7 @@ export class VolumeClaims {
     const place = last ? inUseOn(last, volume) : this.#reported(tx, row, volume, chosen);
     if (place === undefined) return false;
     const isHere = isSameMachine(tx, place.home?.nodeId ?? '', chosen.id);
-    const isOnSeveral = place.mode === VolumeMode.LOOSE || volume.holders.length > 1;
+    const isOnSeveral = (place.formerHomes ?? []).length > 0 || volume.holders.length > 1;
     if (last === undefined && written === undefined && isOnSeveral) {
       // A loose record would let the task start on a node without the volume. Readers need no record.
       if ((onlyReads || !isHere) && keepOnHolders()) return true;
@@ -152,7 +152,8 @@ export class VolumeClaims {
     const home = holders.find(({ id }) => isSameMachine(view, id, chosen.id)) ?? holders[0];
     if (home === undefined) return undefined;
     const others = holders.filter(({ id }) => !isSameMachine(view, id, home.id));
-    const mode = volume.written ?? (others.length === 0 ? VolumeMode.FOLLOW : VolumeMode.LOOSE);
+    const isSplit = others.length > 0 && allowed.some(({ isEmpty }) => !isEmpty);
+    const mode = volume.written ?? (isSplit ? VolumeMode.LOOSE : VolumeMode.FOLLOW);
     return { mode, state: BOUND, home: placeOf(home), formerHomes: others.map(placeOf) };
   }
 
