@@ -167,6 +167,28 @@ test('[VOL13] a task waits for a drained or lost node with options, also under a
   await lab.until('it runs on the new holder', () => lab.where().includes('n3'));
 });
 
+test('[VOL13] a task waits if the volume with options was deleted from its last node', async () => {
+  const lab = await Lab.with({ n2: SHARE });
+  await lab.start('db');
+  await lab.start('db', { replicas: 0 });
+  const { volumes } = lab.runner('n2').engine;
+  volumes.delete('data');
+  await lab.pass(5);
+  await lab.elect();
+  assert.deepEqual(await lab.start('db'), []);
+  assert.match(lab.errorOf(), /volume data, which had driver options and was deleted from node n2/);
+  volumes.set('data', SHARE);
+  await lab.pass(10);
+  assert.deepEqual(lab.where(), ['n2']);
+  await lab.start('db', { replicas: 0 });
+  volumes.delete('data');
+  await lab.pass(5);
+  assert.deepEqual(await lab.start('db'), []);
+  await lab.write((tx) => void setMode(tx, 'data', VolumeMode.FOLLOW, lab.env.newId));
+  await lab.pass(10);
+  assert.equal(lab.where().length, 1);
+});
+
 test('[VOL13] a chosen mode, global mode and the constraints of a new service keep their rules', async () => {
   const lab = await Lab.with({ n2: SHARE });
   await lab.start('db');

@@ -9,7 +9,7 @@ export class VolumeResetCommand extends ClientCommand {
   static override summary = "Abandon a volume's data so that its tasks can start on any node";
   static override description =
     'Allowed when the volume is missing, or its node is down, drained or removed. Nothing is deleted: ' +
-    '"skein volume adopt" returns to the old data if its node comes back.';
+    '"skein volume adopt" returns to the old data if its node comes back. Tasks avoid a Skein node while it has that data.';
 
   static override examples = ['<%= config.bin %> <%= command.id %> shop_data'];
   static override names = { volume: 'volume' } as const;

@@ -31,6 +31,8 @@ export type Unrecorded = Pick<Binding, 'mount' | 'name' | 'written' | 'holder'> 
   readonly needsPlainData: boolean;
   /** The stored nodes that count for this mount. */
   readonly holders: readonly VolumePlace[];
+  /** Whether the volume had driver options on those nodes, and is gone from all of them. */
+  readonly isDeleted: boolean;
 };
 
 const storedPolicy = (view: View, name: string): VolumePolicy | undefined =>
@@ -58,7 +60,7 @@ export function unrecordedOf(view: View, claimant: Claimant): readonly Unrecorde
     if (binding !== undefined)
       return binding.record || binding.mount !== mount
         ? []
-        : { ...binding, needsPlainData: true, holders };
+        : { ...binding, needsPlainData: true, holders, isDeleted: false };
     const label = parseMode(mount.volumeOptions?.labels[MODE_LABEL]);
     const isMarked = policy?.mode === PER_NODE && !policy.isChosen;
     const written = isMarked ? label : (policyModeOf(view, name, mount.source) ?? label);
@@ -67,7 +69,9 @@ export function unrecordedOf(view: View, claimant: Claimant): readonly Unrecorde
       return [];
     const needsPlainData = mount.readonly && !isMarked;
     const counted = needsPlainData || isMarked ? holders : [];
-    return { mount, name, written, holder: claimant.slot, needsPlainData, holders: counted };
+    const isDeleted = isMarked && policy.isDeleted;
+    const holder = claimant.slot;
+    return { mount, name, written, holder, needsPlainData, holders: counted, isDeleted };
   });
 }
 
@@ -95,7 +99,7 @@ function nextHolders(
   inventory: VolumeInventory,
   name: string,
 ): Partial<VolumePolicy> | undefined {
-  const { mode, holders: stored = [] } = storedPolicy(view, name) ?? {};
+  const { mode, holders: stored = [], isDeleted = false } = storedPolicy(view, name) ?? {};
   const reported = withoutNamesakes(inventory.holders(name));
   const hasOptions = reported.some(({ isLocal }) => !isLocal);
   const silent = stored.filter(({ nodeId }) => inventory.hasReported?.(nodeId) === false);
@@ -103,12 +107,17 @@ function nextHolders(
     .filter(({ isEmpty }) => hasOptions || (mode !== PER_NODE && !(isEmpty && silent.length > 0)))
     .flatMap(({ nodeId }) => view.nodes.get(nodeId) ?? [])
     .map(placeOf);
+  // The last nodes stay listed, so that no task gets a plain volume in place of the one with options.
+  if (mode === PER_NODE && !hasOptions && stored.length > 0 && (isDeleted || silent.length === 0))
+    return isDeleted ? undefined : { isDeleted: true };
   // A removed node stays listed if it is the last one, so that no task starts without the data.
-  const kept = silent.filter(({ nodeId }) => found.length === 0 || view.nodes.get(nodeId));
+  const kept = (isDeleted ? [] : silent).filter(
+    ({ nodeId }) => found.length === 0 || view.nodes.get(nodeId),
+  );
   const holders = [...found, ...kept].toSorted((a, b) => a.nodeId.localeCompare(b.nodeId));
   const marks = hasOptions && mode !== PER_NODE;
-  if (marks) return { holders, mode: PER_NODE, isChosen: false };
-  return deepEqual(holders, stored) ? undefined : { holders };
+  if (marks) return { holders, mode: PER_NODE, isChosen: false, isDeleted: false };
+  return deepEqual(holders, stored) && !isDeleted ? undefined : { holders, isDeleted: false };
 }
 
 /** For a volume whose mode no user has set. With driver options, it also gets the mode `per-node`. */

@@ -1,21 +1,28 @@
-/** Volume `data` is removed while its node, `old`, cannot delete it. */
+/** Volume `data` is removed or reset while its node, `old`, cannot delete it. */
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { RUNTIME_PLUGIN } from '../../../shared/model/nodes/plugins.ts';
 import { MountType, TaskState } from '../../../shared/wire/gen/types.ts';
-import { VolumeRecord, VolumeRecordState } from '../../../shared/wire/gen/volume_records.ts';
+import {
+  VolumeMode,
+  VolumeRecord,
+  VolumeRecordState,
+} from '../../../shared/wire/gen/volume_records.ts';
 import { ReportVolumesRequest } from '../../../shared/wire/gen/volumes.ts';
 import { realEnv } from '../../env.ts';
 import { silentLog } from '../../log.ts';
 import { PlacementCluster } from '../../orchestration/leader/placement/testing/cluster.ts';
 import { nextEdit } from '../../orchestration/leader/volumes/observe.ts';
-import { removeRecord } from './deletion.ts';
+import { removeRecord, resetRecord } from './deletion.ts';
 import { NO_REPORTS } from './moves/job-board.ts';
 import { NodeVolumes } from './node-volumes.ts';
 import { removedData } from './removed-data.ts';
 import { volumeRecords } from './stored.ts';
 
-async function openLab(t: TestContext) {
+async function openLab(
+  t: TestContext,
+  giveUp: typeof removeRecord | typeof resetRecord = removeRecord,
+) {
   const cluster = new PlacementCluster();
   const { store } = cluster;
   const nodes = new NodeVolumes(store, realEnv, silentLog);
@@ -26,15 +33,17 @@ async function openLab(t: TestContext) {
   });
   const engine = { plugins: [{ type: RUNTIME_PLUGIN, name: 'docker' }] };
   const join = (id: string) => cluster.node(id, { description: { hostname: id, engine } });
-  const report = (nodeId: string, hasData: boolean) => {
-    const volumes = hasData ? [{ name: 'data', isLocal: true, recordId: 'removed', epoch: 1 }] : [];
+  const report = (nodeId: string, hasData: boolean, epoch = 1) => {
+    const volumes = hasData ? [{ name: 'data', isLocal: true, recordId: 'removed', epoch }] : [];
     return nodes.report(nodeId, ReportVolumesRequest.create({ volumes }));
   };
   await join('old');
-  const record = VolumeRecord.create({ name: 'data', epoch: 1, home: { nodeId: 'old' } });
+  const [mode, home] = [VolumeMode.FOLLOW, { nodeId: 'old' }];
+  const record = VolumeRecord.create({ name: 'data', epoch: 1, mode, home });
   await store.update((tx) => volumeRecords.create(tx, 'removed', record));
   await report('old', true);
-  await removeRecord({ store, env: realEnv, nodes, reports: NO_REPORTS }, 'removed');
+  if (giveUp === resetRecord) await store.update((tx) => tx.nodes.remove('old'));
+  await giveUp({ store, env: realEnv, nodes, reports: NO_REPORTS }, 'removed');
   await cluster.lead(nodes);
   const mounts = [{ type: MountType.VOLUME, source: 'data', target: '/data' }];
   const service = await cluster.service({
@@ -42,13 +51,16 @@ async function openLab(t: TestContext) {
     task: { runtime: { case: 'container', value: { mounts } } },
   });
   const place = async (): Promise<string> => (await cluster.tasks(service, 1))[0] ?? '';
-  const untilRefused = async (task: string): Promise<void> => {
+  const untilRefused = async (
+    task: string,
+    reason = /removed and still has old data on .*docker volume rm data/,
+  ): Promise<void> => {
     await cluster.until(
       (view) => view.tasks.get(task)?.err !== '' || view.tasks.get(task)?.nodeId !== '',
     );
     assert.match(
       cluster.row(task, ({ err }) => err),
-      /removed and still has old data on .*docker volume rm data/,
+      reason,
     );
   };
   return { cluster, service, join, report, place, untilRefused };
@@ -106,4 +118,20 @@ test('[VAPI76] a service that mounts a deleted volume again gets a new one', asy
   await cluster.assigned([await place()]);
   const [record] = cluster.store.view((view) => volumeRecords.all(view));
   assert.equal(record?.value.state, VolumeRecordState.NEW);
+});
+
+test('[VAPI76] tasks avoid the data that a reset has given up, but not the new data', async (t) => {
+  const { cluster, join, report, place, untilRefused } = await openLab(t, resetRecord);
+  await join('again');
+  await report('again', true);
+  const task = await place();
+  await untilRefused(task, /reset and still has old data on again .*skein volume adopt data NODE/);
+  await join('new');
+  await cluster.assigned([task]);
+  await report('new', true, 2);
+  const avoided = cluster.store.view((view) => removedData.all(view));
+  assert.deepEqual(
+    [cluster.nodeOf(task), avoided.map(({ value }) => value.nodeId)],
+    ['new', ['again']],
+  );
 });

@@ -1,4 +1,4 @@
-/** The data that nodes still have of removed volumes. It stays there, and no new volume of that name uses it (VAPI76). */
+/** The data that nodes still have of volumes that were removed or reset. It stays there, and no new volume of that name uses it (VAPI76). */
 import { reportsVolumes } from '../../../shared/model/nodes/engines.ts';
 import { RemovedVolumeData, type VolumeRecord } from '../../../shared/wire/gen/volume_records.ts';
 import type { ReportedVolume } from '../../../shared/wire/gen/volumes.ts';
@@ -20,7 +20,12 @@ const isHome = (view: View, nodeId: string, name: string): boolean =>
     .find(view, name)
     .some(({ value }) => isSameMachine(view, nodeId, value.home?.nodeId ?? ''));
 
-/** Call it when a record is removed. @param lacks whether a node is connected, and its report has no volume of this name */
+/** A record outlives a reset, so its new data has a marker with the same ID. */
+const isInUse = (view: View, nodeId: string, { name, recordId, epoch }: ReportedVolume): boolean =>
+  isHome(view, nodeId, name) ||
+  epoch >= (volumeRecords.get(view, recordId)?.value.epoch ?? Infinity);
+
+/** Call it when a record is removed or reset. @param lacks whether a node is connected, and its report has no volume of this name */
 export function noteRemovedData(
   tx: Transaction,
   { id: recordId, value: { name, home, formerHomes, setAside } }: Stored<VolumeRecord>,
@@ -50,7 +55,7 @@ export function reviewRemovedData(
     const volume = volumes.get(value.name);
     if (isSameMachine(tx, value.nodeId, nodeId)) {
       if (volume === undefined || isHome(tx, nodeId, value.name)) removedData.remove(tx, id);
-    } else if (volume?.recordId === value.recordId) {
+    } else if (volume?.recordId === value.recordId && !isInUse(tx, nodeId, volume)) {
       if (!hasRemovedData(tx, nodeId, value.name))
         removedData.create(tx, newId(), { ...value, nodeId });
       if (tx.nodes.get(value.nodeId) === undefined) removedData.remove(tx, id);

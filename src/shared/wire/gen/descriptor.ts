@@ -4275,6 +4275,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['coverage', 'coverage', 4, 'skein.v1.StackCoverage', 'optional'],
     ['holders', 'holders', 10, 'skein.v1.VolumePlace', 'repeated'],
     ['is_chosen', 'isChosen', 11, 'bool', 'optional'],
+    ['is_deleted', 'isDeleted', 12, 'bool', 'optional'],
   ],
   'skein.v1.StackCoverage': [
     ['expendable', 'expendable', 1, 'bool', 'optional'],

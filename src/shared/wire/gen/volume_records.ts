@@ -3194,9 +3194,10 @@ export type VolumePolicy = {
   readonly coverage: StackCoverage | undefined;
   readonly holders: readonly VolumePlace[];
   readonly isChosen: boolean;
+  readonly isDeleted: boolean;
 };
 
-const KNOWN_VolumePolicy: ReadonlySet<number> = new Set([1, 2, 3, 4, 10, 11]);
+const KNOWN_VolumePolicy: ReadonlySet<number> = new Set([1, 2, 3, 4, 10, 11, 12]);
 export const VolumePolicy: Codec<VolumePolicy> = {
   name: 'skein.v1.VolumePolicy',
   create(init: Init<VolumePolicy> = {}): VolumePolicy {
@@ -3207,12 +3208,17 @@ export const VolumePolicy: Codec<VolumePolicy> = {
       coverage: init.coverage === undefined ? undefined : StackCoverage.create(init.coverage),
       holders: (init.holders ?? []).map((v) => VolumePlace.create(v)),
       isChosen: init.isChosen ?? false,
+      isDeleted: init.isDeleted ?? false,
     };
   },
   encode: (message) => encodeWith(VolumePolicy.write, message),
   decode: (bytes) => decodeWith('skein.v1.VolumePolicy', VolumePolicy.read, bytes),
   write(w: Writer, m: VolumePolicy): void {
     let mark = 0;
+    if (m.isDeleted !== false) {
+      w.bool(m.isDeleted);
+      w.varint(96);
+    }
     if (m.isChosen !== false) {
       w.bool(m.isChosen);
       w.varint(88);
@@ -3252,6 +3258,7 @@ export const VolumePolicy: Codec<VolumePolicy> = {
     let _coverage: StackCoverage | undefined;
     const _holders: VolumePlace[] = [];
     let _isChosen: boolean = false;
+    let _isDeleted: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -3276,6 +3283,9 @@ export const VolumePolicy: Codec<VolumePolicy> = {
         case 88:
           _isChosen = r.bool();
           break;
+        case 96:
+          _isDeleted = r.bool();
+          break;
         default:
           r.skip(tag, KNOWN_VolumePolicy);
       }
@@ -3287,6 +3297,7 @@ export const VolumePolicy: Codec<VolumePolicy> = {
       coverage: _coverage,
       holders: _holders,
       isChosen: _isChosen,
+      isDeleted: _isDeleted,
     };
   },
 };

@@ -127,8 +127,7 @@ export class Invariants {
       for (const write of missed) write.isGivenUp = true;
       this.#markStale(part, false, (other) => other !== host);
     }
-    // A reader may be shown data that a reset has given up, which does not take the reset back.
-    if (!mount.readonly) this.#returnTo(found);
+    this.#returnTo(found);
   }
 
   /** Fails unless a problem soon names each start without the newest data. */

@@ -16,7 +16,8 @@ import { narrow, nowhere, type Pin, whyNotOn } from './pin.ts';
 const anywhereAdvice = (name: string): string =>
   `If each node should have its own: ${skeinCommand('volume', 'update', '--mode', 'per-node', name)}`;
 
-function withHoldersOf(view: View, task: Claimant, { name, holders }: Unrecorded, pin: Pin): Pin {
+function withHoldersOf(view: View, task: Claimant, volume: Unrecorded, pin: Pin): Pin {
+  const { name, holders, isDeleted } = volume;
   const [first] = holders;
   if (first === undefined || pin.problem !== '') return pin;
   const matches = constraintTest(task.spec.placement?.constraints ?? []);
@@ -26,6 +27,13 @@ function withHoldersOf(view: View, task: Claimant, { name, holders }: Unrecorded
     view.tasks.byService(task.serviceId).some((row) => nodes.some(({ id }) => id === row.nodeId));
   // A service that was created with such constraints has other data under the same name (VOL7).
   if (nodes.length > 0 && allowed.length === 0 && !hasUsedIt()) return pin;
+  if (isDeleted) {
+    return nowhere(
+      `${CAUSE_WORDS.volume}${name}, which had driver options and was deleted from node ${first.hostname}. ` +
+        `Create it again with "docker volume create" and the same options. ` +
+        `To start with an empty plain volume instead: ${skeinCommand('volume', 'update', '--mode', 'follow', name)}`,
+    );
+  }
   const node = allowed[0] ?? nodes[0];
   const lead = `${CAUSE_WORDS.volume}${name}, which is on node`;
   if (!allowed.some(isAvailable)) {
