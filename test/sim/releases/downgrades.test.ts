@@ -2,11 +2,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { realEnv } from '../../../src/main/env.ts';
+import { newBearer, secretFor } from '../../../src/main/runtime/tokens/stored.ts';
 import { believeMounts } from '../../../src/main/workloads/volumes/node-data/reports.ts';
 import { checkChange } from '../../../src/shared/client/consequences/check.ts';
 import { planDeploy } from '../../../src/shared/client/deploy/plan/plan.ts';
 import { planRollback } from '../../../src/shared/client/deploy/rollback/rollback.ts';
 import { RUNTIME_PLUGIN } from '../../../src/shared/model/nodes/plugins.ts';
+import { withContainer } from '../../../src/shared/spec/edit.ts';
 import { ReportMountsRequest } from '../../../src/shared/wire/gen/mounts.ts';
 import { NodeDescription } from '../../../src/shared/wire/gen/types.ts';
 import { api, imageOf, Shop, stackWith, web } from './shop.ts';
@@ -35,12 +37,28 @@ async function withImageVolume(isWritten = true): Promise<Shop> {
   return shop;
 }
 
-async function upgradeLine(shop: Shop, services: object, atomic = false): Promise<string> {
-  const plan = await shop.nodes.during(planDeploy(shop.connect(), stackWith(services), { atomic }));
+async function upgradeLine(shop: Shop, services: object): Promise<string> {
+  const plan = await shop.nodes.during(planDeploy(shop.connect(), stackWith(services)));
   assert.equal(plan.dangers, undefined);
   const lines = plan.changes.flatMap(({ details = [] }) => details);
   return lines.filter((line) => line.startsWith('an upgrade')).join();
 }
+
+/** What the plan of a deploy with `--atomic` says about old images. */
+async function atomicLines(
+  shop: Shop,
+  services: object,
+  cluster = shop.connect(),
+): Promise<string> {
+  const options = { atomic: true, prune: true };
+  const plan = await shop.nodes.during(planDeploy(cluster, stackWith(services), options));
+  assert.ok(!plan.dangers?.some(({ code }) => code === 'downgrade'));
+  assert.doesNotMatch(JSON.stringify(plan.changes), /not undone/);
+  return (plan.warnings ?? []).filter((text) => text.includes('--atomic')).join('\n');
+}
+
+const RETURNS =
+  /^[^\n]*--atomic returns service shop_db to its old image db:1 of release 1,[^\n]*$/;
 
 /** The services that `stack rollback` and `service rollback` warn about. */
 async function downgraded(shop: Shop, service = 'shop_db'): Promise<string[]> {
@@ -83,11 +101,19 @@ for (const [where, open, dbOf] of [
 
   test(`[RLS130] --atomic says before and afterwards that the old image returns to ${where}`, async () => {
     const shop = await open();
-    assert.match(await upgradeLine(shop, failing, true), /--atomic returns the old image/);
+    assert.match(await atomicLines(shop, failing), RETURNS);
     assert.match(
       await shop.deploy(failing, { atomic: true }),
       /rolled back to release 1\nservice shop_db has its old image again, on data [^\n]*$/,
     );
+    assert.equal(shop.image('db'), 'db:1');
+  });
+
+  test(`[RLS130] --atomic warns of an upgrade in ${where} that a failed release has kept`, async () => {
+    const shop = await open();
+    await shop.deploy(failing);
+    assert.match(await atomicLines(shop, failing), RETURNS);
+    await shop.deploy(failing, { atomic: true });
     assert.equal(shop.image('db'), 'db:1');
   });
 
@@ -97,6 +123,50 @@ for (const [where, open, dbOf] of [
     assert.deepEqual(await downgraded(shop), ['shop_db', 'shop_db']);
   });
 }
+
+const UPGRADED = { web: web('1'), api: api('1'), db: db('2') };
+
+const EARLIER: Readonly<Record<string, (shop: Shop) => Promise<unknown>>> = {
+  'a detached release': (shop) => shop.deploy(UPGRADED, { isDetached: true }),
+  'an interrupted release': (shop) =>
+    shop.deploy(UPGRADED, { endsAfter: () => shop.image('db') === 'db:2' }),
+  'a service update': (shop) => {
+    const { id, meta, spec } = shop.nodes.service('shop_db') ?? assert.fail();
+    const request = { serviceId: id, serviceVersion: meta.version };
+    const upgraded = withContainer(spec, { image: 'db:2' });
+    return shop.nodes.during(shop.connect().control.UpdateService({ ...request, spec: upgraded }));
+  },
+};
+
+for (const [earlier, upgrade] of Object.entries(EARLIER)) {
+  test(`[RLS130] --atomic warns after ${earlier}, whether the file keeps, renames or drops the database`, async () => {
+    const shop = await Shop.open({ db: db('1') });
+    await upgrade(shop);
+    const { db: store, ...others } = UPGRADED;
+    for (const services of [UPGRADED, { ...others, store }, others])
+      assert.match(await atomicLines(shop, services), RETURNS);
+    await shop.settle();
+  });
+}
+
+for (const [role, expected] of [
+  ['deployer', RETURNS],
+  ['viewer', /^cannot tell .* release 1$/],
+] as const) {
+  test(`[RLS130] --atomic warns a ${role}, also with the failure action rollback`, async () => {
+    const shop = await Shop.open({ db: db('1') });
+    const { secret, token } = secretFor(newBearer(), { name: 'ci', role, stack: 'shop' });
+    await shop.nodes.write((tx) => void tx.secrets.create(secret));
+    const services = { ...UPGRADED, db: { ...db('2'), ...ROLLS_BACK } };
+    assert.match(await atomicLines(shop, services, shop.connect(shop.callsOf(token))), expected);
+  });
+}
+
+test('[RLS130] --atomic does not warn once the upgrade has succeeded', async () => {
+  const shop = await Shop.open({ db: db('1') });
+  assert.equal(await shop.deploy(UPGRADED), 'ok');
+  assert.equal(await atomicLines(shop, { ...UPGRADED, api: api('2') }), '');
+});
 
 test("[RLS15] an image's volume that nothing has written to makes no upgrade", async () => {
   const shop = await withImageVolume(false);

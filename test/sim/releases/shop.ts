@@ -22,7 +22,7 @@ import type { Clock, Cluster } from '../../../src/shared/client/cluster.ts';
 import { type DriverOptions, ReleaseDriver } from '../../../src/shared/client/deploy/driver.ts';
 import { planDeploy } from '../../../src/shared/client/deploy/plan/plan.ts';
 import { outcomeText } from '../../../src/shared/client/deploy/releases.ts';
-import type { DesiredStack } from '../../../src/shared/client/deploy/steps.ts';
+import type { DesiredStack, Plan } from '../../../src/shared/client/deploy/steps.ts';
 import { ClientError } from '../../../src/shared/client/errors.ts';
 import { FEATURE_NAMES } from '../../../src/shared/model/features.ts';
 import { RELEASES } from '../../../src/shared/model/services/releases.ts';
@@ -57,6 +57,7 @@ export type DeployOptions = Partial<DriverOptions> & {
   /** Its calls pass the gate. */
   readonly token?: ApiToken;
   readonly prune?: boolean;
+  readonly onPlan?: (plan: Plan) => void;
   /** Is given each call that the client has made. True ends the client, without an unlock. */
   readonly endsAfter?: (method: string) => boolean;
 };
@@ -191,7 +192,7 @@ export class Shop {
 
   async #deploy(
     services: object,
-    { endsAfter, author, token, prune = false, ...options }: DeployOptions,
+    { endsAfter, author, token, onPlan, prune = false, ...options }: DeployOptions,
   ): Promise<string> {
     const ended = new AbortController();
     const { signal } = ended;
@@ -213,7 +214,7 @@ export class Shop {
     };
     renew();
     const desired = stackWith(services);
-    const replan = () => planDeploy(cluster, desired, { prune });
+    const replan = () => planDeploy(cluster, desired, { prune, atomic: options.atomic === true });
     const held = { ...request, signal, confirm: () => Promise.resolve() };
     try {
       const driver = new ReleaseDriver(
@@ -222,7 +223,9 @@ export class Shop {
         { timeoutMs: 600_000, ...options },
         { onLeft: ({ number }) => void this.advised.push(number) },
       );
-      await driver.deploy({ desired, plan: await replan(), replan });
+      const plan = await replan();
+      onPlan?.(plan);
+      await driver.deploy({ desired, plan, replan });
       return 'ok';
     } catch (error) {
       if (signal.aborted) return 'ended';

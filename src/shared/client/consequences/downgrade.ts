@@ -18,17 +18,28 @@ function findingOf(spec: ServiceSpec): Finding {
   return warning('downgrade', name, '', text);
 }
 
-/** @param stored the services that `restored` replaces, under whatever names */
-export function downgrades(
+/**
+ * The restored services whose image returns to data that another image writes.
+ *
+ * @param stored the services that `restored` replaces, under whatever names
+ */
+export function downgradedAmong(
   stored: readonly ServiceSpec[],
   restored: readonly ServiceSpec[],
   reports: Reports,
-): Finding[] {
+  isExempt: (stored: ServiceSpec) => boolean = () => false,
+): ServiceSpec[] {
   const isJob = jobTest(stored);
   const returning = restored.filter((spec) => !stored.some((each) => keepsImage(spec, each)));
   const earlier = stored
-    .filter((spec) => !isJob(spec) && !isRun(spec.annotations) && !choosesRollback(spec))
+    .filter((spec) => !isJob(spec) && !isRun(spec.annotations) && !isExempt(spec))
     .filter((spec) => !restored.some((each) => keepsImage(each, spec)))
     .flatMap((spec) => earlierWritersOf(spec, returning, reports));
-  return Array.from(new Set(earlier), findingOf);
+  return [...new Set(earlier)];
 }
+
+export const downgrades = (
+  stored: readonly ServiceSpec[],
+  restored: readonly ServiceSpec[],
+  reports: Reports,
+): Finding[] => downgradedAmong(stored, restored, reports, choosesRollback).map(findingOf);

@@ -16,9 +16,10 @@ import { platformWarnings } from '../warnings/platform-warnings.ts';
 import { planPruning } from './pruning.ts';
 import { planRoom, roomFor } from './room.ts';
 import { readReruns } from '../warnings/reruns.ts';
-import { planServices } from './services.ts';
+import { planServices, type ServicesPlan } from './services.ts';
 import { type ClusterState, readState } from '../state.ts';
 import type { DesiredStack, Plan } from '../steps.ts';
+import { atomicWarnings } from './upgrades.ts';
 import { planVolumes } from './volumes.ts';
 import { checkChange, warningsAmong, warningText } from '../../consequences/check.ts';
 import { consequences } from '../../consequences/compare.ts';
@@ -43,9 +44,8 @@ export type PlanOptions = {
   readonly atomic?: boolean;
 };
 
-type Drafted = {
+type Drafted = ServicesPlan & {
   readonly draft: Draft;
-  readonly planned: Plan['services'];
   readonly ofFiles: readonly Consequence[];
   readonly room: Plan['room'];
 };
@@ -88,6 +88,7 @@ function draftOf(
   return {
     draft,
     planned,
+    remaining,
     room: roomFor(draft, objects.secrets),
     ofFiles: [
       ...started,
@@ -152,5 +153,9 @@ export async function planDeploy(
   const restored = options?.isRollback === true ? change.specs : [];
   const reruns = await readReruns(cluster.control, current.services, restored);
   if (drafted.room) await planRoom(cluster, drafted.draft, drafted.room);
+  if (drafted.draft.isAtomic)
+    drafted.draft.warnings.push(
+      ...(await atomicWarnings(cluster, drafted.draft, drafted.remaining)),
+    );
   return finished(drafted, [...checked, ...reruns]);
 }
