@@ -2,6 +2,7 @@
  * A small project's deploy with a build, beside Docker Compose. docs/contributing/benchmarks.md describes the method.
  *
  *     npm run bench -- everyday --rows unchanged,line-far --rounds 3 -- --base-binary ./older-skein
+ *     npm run bench -- everyday --rows large,large-containerd -- --base-binary ./older-skein
  */
 import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
@@ -9,6 +10,7 @@ import { resolve } from 'node:path';
 import { skeinCommand } from '../test/support/skein-command.ts';
 import { Undo } from '../test/support/undo.ts';
 import { until } from '../test/support/until.ts';
+import { EARLY_DEPLOYS, LARGE_ROWS, measureLargeImage } from './everyday/large-image.ts';
 import type { Shape } from './everyday/project.ts';
 import { type Place, type Side, startSides, type Tool, whyNoSides } from './everyday/sides.ts';
 import { visit, visitDuring, type Visited } from './everyday/visitor.ts';
@@ -124,21 +126,54 @@ function report(
   }
 }
 
+function reportLarge(session: Session, title: string, all: ReadonlyMap<string, number[]>): void {
+  for (const [index, deploy] of [...EARLY_DEPLOYS, 'one changed line'].entries()) {
+    const end = index < EARLY_DEPLOYS.length ? index + 1 : undefined;
+    for (const [side, each] of all) {
+      const seconds = each.slice(index, end);
+      const label = { scenario: `${title}, ${deploy}`, side, better: 'less' } as const;
+      session.record({ ...label, metric: 'until it is sent', unit: 's' }, seconds);
+      const own = side === 'skein' ? undefined : all.get('skein')?.slice(index, end);
+      const shares = own && ratios(own, seconds);
+      if (shares)
+        session.record({ ...label, metric: "Skein's share of the time", unit: 'times' }, shares);
+      session.note(line(deploy, side, cell(seconds), shares ? cell(shares) : ''));
+    }
+  }
+}
+
 async function run(session: Session): Promise<void> {
   const text = { type: 'string' } as const;
   const tools = { subjects: text, binary: text, 'base-binary': text };
   const flags = parseFlags({
     args: [...session.args],
-    options: { ...tools, rows: text, rounds: text, ms: text, output: { type: 'boolean' } },
+    options: {
+      ...tools,
+      rows: text,
+      rounds: text,
+      ms: text,
+      mib: text,
+      output: { type: 'boolean' },
+    },
   });
   const all = Object.keys(ROWS);
   const usual = session.size === 'tiny' ? 'unchanged-far,line-far' : all.join(',');
-  const names = select('rows', flags.rows ?? usual, all);
+  const names = select('rows', flags.rows ?? usual, [...all, ...Object.keys(LARGE_ROWS)]);
   const rounds = count('rounds', flags.rounds);
   const roundTripMs = count('ms', flags.ms) ?? 50;
   const why = whyNoSides();
   if (why !== undefined) throw new CannotRun(why);
   const chosen = toolsOf(flags, session);
+  const commands = new Map(chosen.flatMap(({ name, skein }) => (skein ? [[name, skein]] : [])));
+  const mib = count('mib', flags.mib) ?? session.pick({ tiny: 2, short: 1024, full: 1024 });
+  for (const [name, store] of Object.entries(LARGE_ROWS)) {
+    if (!names.includes(name)) continue;
+    const title = `${mib} MiB, ${store} store`;
+    session.note(line(title, '', 'until it is sent, s', 'skein / this'));
+    const plan = { store, mib, rounds: rounds ?? session.pick({ tiny: 1, short: 3, full: 9 }) };
+    reportLarge(session, title, await measureLargeImage(commands, plan));
+  }
+  if (!names.some((name) => name in ROWS)) return;
   session.note(
     `starting a laptop, and a server for ${chosen.map(({ name }) => name).join(', ')} ...`,
   );

@@ -167,6 +167,21 @@ test("[IMG12] with containerd's store, an image is exported only if the cluster 
   assert.match(uncached.stderr, /cannot use the cache of image configs: /);
 });
 
+test('[IMG46] an engine that does not reach the listener gets no tag, and is asked only by a machine that has sent before', async (t) => {
+  const { directory, docker, store, deploy } = await setUp(t);
+  async function commands(layers: readonly Buffer[]) {
+    await docker.prepare(layers);
+    await deploy(WEB);
+    assert.ok(layers.every((layer) => store.received.includes(digestOf(layer))));
+    return docker.takeCalls(/^(search|tag|push|save) /).map((call) => call.split(' ')[0]);
+  }
+  assert.deepEqual(await commands([BASE, FIRST]), ['save']);
+  assert.deepEqual(await commands([BASE, SECOND]), ['search', 'save']);
+  assert.deepEqual(await commands([Buffer.from('no layer is stored')]), ['save']);
+  rmSync(join(directory, 'cache'), { recursive: true });
+  assert.deepEqual(await commands([BASE, Buffer.from('third')]), ['save']);
+});
+
 test('dry runs and diffs build nothing, and show no change of the image', async (t) => {
   const { docker, run, write, deploy } = await setUp(t);
   assert.match((await deploy(WEB, '--dry-run')).stdout, /service shop_web/);

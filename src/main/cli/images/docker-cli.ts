@@ -1,6 +1,6 @@
 /** Runs the Docker CLI, which brings BuildKit, Docker Desktop, contexts and logins with it. */
 import { type ChildProcess, spawn, type StdioOptions } from 'node:child_process';
-import { once } from 'node:events';
+import { addAbortListener, once } from 'node:events';
 import { createInterface } from 'node:readline';
 import type { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
@@ -41,6 +41,9 @@ export type LocalImage = {
   readonly platform: ImagePlatform;
   readonly diffIds: readonly string[];
   readonly repoDigests: readonly string[];
+  readonly hasTag: boolean;
+  /** In bytes. containerd's image store counts compressed layers. */
+  readonly size: number;
   /** What containers inherit, as JSON. */
   readonly settings: string;
   /** 0 if the image does not say. */
@@ -90,6 +93,13 @@ const onSocket = (socketPath: string): Environment => ({
   DOCKER_TLS_VERIFY: undefined,
 });
 
+/** Tags an image, prints a line, and removes the tag when its input ends. */
+const TEMPORARY_TAG = `trap '' PIPE
+docker tag -- "$1" "$2" || exit
+echo
+read -r line
+exec docker rmi --no-prune -- "$2" >/dev/null`;
+
 export class DockerCli {
   readonly #options: DockerOptions;
   #environment: Promise<Environment> | undefined;
@@ -98,9 +108,23 @@ export class DockerCli {
     this.#options = options;
   }
 
-  /** What `docker ARGS` prints. @throws DockerError */
-  output(args: readonly string[]): Promise<string> {
-    return this.read(args, (stdout) => text(stdout));
+  /** What `docker ARGS` prints. `stop` ends it early. @throws DockerError */
+  async output(args: readonly string[], stop?: AbortSignal): Promise<string> {
+    return this.#read(args, await this.#engine(), text, stop);
+  }
+
+  /** A process in a session of its own removes the tag, so that it also does when this one is killed. @throws DockerError */
+  async temporaryTag(id: string, name: string): Promise<AsyncDisposable> {
+    const env = await this.#engine();
+    const child = spawn('sh', ['-c', TEMPORARY_TAG, 'sh', id, name], { env, detached: true });
+    const ended = Promise.all([failureOf(child, ['tag']), text(child.stderr)]);
+    const remove = async (): Promise<void> => {
+      child.stdin.destroy();
+      const [failure, stderr] = await ended;
+      if (failure !== undefined) throw new DockerError(stderr.trim() || failure);
+    };
+    await Promise.race([once(child.stdout, 'data'), ended.then(remove)]);
+    return { [Symbol.asyncDispose]: remove };
   }
 
   /** Passes the output of `docker ARGS` to `consume`. @throws DockerError */
@@ -161,6 +185,8 @@ export class DockerCli {
       },
       diffIds: textsAt(field(json, 'RootFS'), 'Layers'),
       repoDigests: textsAt(json, 'RepoDigests'),
+      hasTag: textsAt(json, 'RepoTags').some((name) => !name.includes('@')),
+      size: Number(field(json, 'Size')) || 0,
       createdMs: Math.max(Date.parse(textAt(json, 'Created')) || 0, 0),
       settings: JSON.stringify(field(json, 'Config') ?? null),
     };
@@ -186,6 +212,7 @@ export class DockerCli {
     args: readonly string[],
     environment: Environment,
     consume: (stdout: Readable) => Promise<T>,
+    stop?: AbortSignal,
   ): Promise<T> {
     const { signal } = this.#options;
     const child = spawn('docker', args, {
@@ -193,6 +220,7 @@ export class DockerCli {
       stdio: ['ignore', 'pipe', 'pipe'],
       ...(signal && { signal }),
     });
+    using _ = stop && addAbortListener(stop, () => child.kill('SIGKILL'));
     const consumed = consume(child.stdout);
     // Nothing reads the rest of the output, so the command would never end.
     consumed.catch(() => child.kill());

@@ -1,5 +1,5 @@
-/** Remembers the config of the last image of each name. With containerd's image store, only `docker save` reveals it. */
-import { createHash, randomUUID } from 'node:crypto';
+/** Remembers the config of the last image of each name. Docker reveals it only by exporting the image. */
+import { randomUUID } from 'node:crypto';
 import { mkdir } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { valueDigest } from '../../../shared/client/spec-digest.ts';
@@ -13,6 +13,10 @@ const fileOf = (name: string): string => cachePath('configs', valueDigest(name).
 const checksumOf = ({ id, platform, diffIds }: LocalImage, base64: string): string =>
   valueDigest([id, platform, diffIds, base64]);
 
+/** Whether this machine has sent an image of that name. */
+export const wasSent = async (name: string): Promise<boolean> =>
+  (await readText(fileOf(name))) !== undefined;
+
 export async function knownConfig(name: string, image: LocalImage): Promise<Buffer | undefined> {
   const [checksum, base64 = ''] = (await readText(fileOf(name)))?.split('\n') ?? [];
   return checksum === checksumOf(image, base64) ? Buffer.from(base64, 'base64') : undefined;
@@ -23,8 +27,6 @@ export async function rememberConfig(
   image: LocalImage,
   config: Buffer,
 ): Promise<void> {
-  // With the classic store, the ID alone identifies a config that the cluster has.
-  if (image.id === `sha256:${createHash('sha256').update(config).digest('hex')}`) return;
   const [file, base64] = [fileOf(name), config.toString('base64')];
   await mkdir(dirname(file), { recursive: true });
   await writeFileAtomic(file, `${checksumOf(image, base64)}\n${base64}`, {

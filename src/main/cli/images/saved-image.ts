@@ -2,12 +2,9 @@
  * Reads the output of `docker save`. Its layers are `ID/layer.tar` (before Docker 25), blobs named by diff ID
  * (the classic image store) or compressed blobs (containerd's). All three have a `manifest.json`, which comes last.
  */
-import { type FileHandle, mkdtemp, open, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join, posix } from 'node:path';
-import { Readable } from 'node:stream';
+import { posix } from 'node:path';
+import type { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
-import { createGunzip, createZstdDecompress } from 'node:zlib';
 import type { Header } from 'tar-stream';
 import * as v from 'valibot';
 import { readTar } from '../../../shared/host/docker/tar.ts';
@@ -15,6 +12,7 @@ import { whyOf } from '../../../shared/kit/why.ts';
 import { IMAGE_STORE } from '../../../shared/model/images/stored-images.ts';
 import { DockerError } from './docker-cli.ts';
 import type { ImagePlatform } from './platforms.ts';
+import { type Extent, type ImageParts, type Layer, Spool } from './spool.ts';
 
 const MANIFEST = v.array(
   v.object({ Config: v.string(), Layers: v.nullish(v.array(v.string()), []) }),
@@ -26,51 +24,27 @@ const CONFIG = v.object({
   rootfs: v.object({ diff_ids: v.nullish(v.array(v.string()), []) }),
 });
 
-const DECOMPRESSORS = [
-  { magic: '1f8b', create: createGunzip },
-  { magic: '28b52ffd', create: createZstdDecompress },
-] as const;
-
-type Extent = { readonly start: number; readonly size: number };
-
-export type Layer = {
-  /** Of the uncompressed tar. */
-  readonly size: number;
-  readonly read: () => AsyncIterable<Buffer>;
-};
-
-export type SavedImage = {
-  readonly config: Buffer;
-  readonly platform: ImagePlatform;
-  /** By diff ID. */
-  readonly layers: ReadonlyMap<string, () => Promise<Layer>>;
-};
+type SavedImage = ImageParts & { readonly platform: ImagePlatform };
 
 const invalid = (cause: string): DockerError =>
   new DockerError(`the output of "docker save" is invalid: ${cause}`);
 
-/** The archive's files, back to back in one temporary file. It has no name, so nothing remains after Ctrl-C. */
+/** The archive's files, back to back in one temporary file. */
 export class SavedArchive implements AsyncDisposable {
-  readonly #file: FileHandle;
+  readonly #spool: Spool;
   readonly #extents = new Map<string, Extent>();
   readonly #links = new Map<string, string>();
-  #length = 0;
 
-  private constructor(file: FileHandle) {
-    this.#file = file;
+  private constructor(spool: Spool) {
+    this.#spool = spool;
   }
 
   static async create(): Promise<SavedArchive> {
-    const directory = await mkdtemp(join(tmpdir(), 'skein-image-'));
-    try {
-      return new SavedArchive(await open(join(directory, 'files'), 'a+', 0o600));
-    } finally {
-      await rm(directory, { recursive: true });
-    }
+    return new SavedArchive(await Spool.create());
   }
 
   [Symbol.asyncDispose](): Promise<void> {
-    return this.#file.close();
+    return this.#spool[Symbol.asyncDispose]();
   }
 
   /** @param needless diff IDs of layers that will not be read */
@@ -104,21 +78,7 @@ export class SavedArchive implements AsyncDisposable {
     if (header.type === 'link') this.#links.set(name, posix.normalize(target));
     const isKept =
       header.type === 'file' && !needless.has(name.replace('blobs/sha256/', 'sha256:'));
-    if (!isKept) return;
-    const start = this.#length;
-    for await (const chunk of content) await this.#append(chunk);
-    this.#extents.set(name, { start, size: this.#length - start });
-  }
-
-  async #append(chunk: Buffer): Promise<void> {
-    try {
-      await this.#file.appendFile(chunk);
-    } catch (error) {
-      throw new DockerError(
-        `cannot write to ${tmpdir()}: ${whyOf(error)}; free some space, or set TMPDIR`,
-      );
-    }
-    this.#length += chunk.length;
+    if (isKept) this.#extents.set(name, await this.#spool.append(content));
   }
 
   #extent(path: string): Extent {
@@ -128,20 +88,10 @@ export class SavedArchive implements AsyncDisposable {
     return extent;
   }
 
-  async *#read({ start, size }: Extent): AsyncGenerator<Buffer> {
-    for (let done = 0; done < size;) {
-      const chunk = Buffer.allocUnsafe(Math.min(IMAGE_STORE.chunkBytes, size - done));
-      const { bytesRead } = await this.#file.read(chunk, 0, chunk.length, start + done);
-      if (bytesRead === 0) throw new DockerError('its temporary file was truncated');
-      done += bytesRead;
-      yield chunk.subarray(0, bytesRead);
-    }
-  }
-
   #small(path: string): Promise<Buffer> {
     const extent = this.#extent(path);
     if (extent.size > IMAGE_STORE.configBytesMax) throw invalid(`${path} is larger than 1 MiB`);
-    return buffer(this.#read(extent));
+    return buffer(this.#spool.read(extent));
   }
 
   #parse<S extends v.GenericSchema>(schema: S, json: Buffer): v.InferOutput<S> {
@@ -153,14 +103,8 @@ export class SavedArchive implements AsyncDisposable {
   }
 
   async #layer(path: string): Promise<Layer> {
-    const extent = this.#extent(path);
-    const head = await buffer(this.#read({ ...extent, size: Math.min(4, extent.size) }));
-    const format = DECOMPRESSORS.find(({ magic }) => head.toString('hex').startsWith(magic));
-    if (format === undefined) return { size: extent.size, read: () => this.#read(extent) };
-    const read = (): AsyncIterable<Buffer> =>
-      Readable.from(this.#read(extent)).compose(
-        format.create({ chunkSize: IMAGE_STORE.chunkBytes }),
-      );
+    const { size: known, read } = await this.#spool.unpacked(this.#extent(path));
+    if (known !== undefined) return { size: known, read };
     let size = 0;
     for await (const chunk of read()) size += chunk.length;
     return { size, read };
