@@ -19,10 +19,11 @@ const inImageVolume = (tag: string): object => ({ image: `db:${tag}`, restart: '
 const db = (tag: string): object => ({ ...inImageVolume(tag), volumes: ['data:/data'] });
 
 /** The node reports the volume that the image of `db:1` declares. */
-async function withImageVolume(isWritten = true): Promise<Shop> {
-  const shop = await Shop.open({ db: inImageVolume('1') });
+async function withImageVolume(isWritten = true, tag = '1'): Promise<Shop> {
+  const shop = await Shop.open({ db: inImageVolume(tag) });
   const engine = shop.nodes.engines[0] ?? assert.fail();
-  const { task } = engine.running.find((each) => imageOf(each.task) === 'db:1') ?? assert.fail();
+  const { task } =
+    engine.running.find((each) => imageOf(each.task) === `db:${tag}`) ?? assert.fail();
   const volume = 'a'.repeat(64);
   engine.volumes.set(volume, 'written');
   const writtenVolumes = isWritten ? [{ target: '/data', volume }] : [];
@@ -99,6 +100,11 @@ for (const [where, open, dbOf] of [
     assert.deepEqual(shop.running, ['api:1', 'db:1', 'web:1']);
   });
 
+  test(`[RLS15] the undo of a database in ${where} says that its data stays`, async () => {
+    const shop = await open();
+    assert.match(await shop.deploy({ db: dbOf('crash') }), /its data was not rolled back \(/);
+  });
+
   test(`[RLS130] --atomic says before and afterwards that the old image returns to ${where}`, async () => {
     const shop = await open();
     assert.match(await atomicLines(shop, failing), RETURNS);
@@ -166,6 +172,17 @@ test('[RLS130] --atomic does not warn once the upgrade has succeeded', async () 
   const shop = await Shop.open({ db: db('1') });
   assert.equal(await shop.deploy(UPGRADED), 'ok');
   assert.equal(await atomicLines(shop, { ...UPGRADED, api: api('2') }), '');
+});
+
+test("[CHG10] a moved tag is a danger for an image's volume that has been written to", async () => {
+  const [old, moved] = ['a', 'b'].map((digit) => `1@sha256:${digit.repeat(64)}`);
+  for (const isWritten of [true, false]) {
+    const shop = await withImageVolume(isWritten, old);
+    const stack = stackWith({ db: inImageVolume('1') });
+    const services = stack.services.map((spec) => withContainer(spec, { image: `db:${moved}` }));
+    const plan = await shop.nodes.during(planDeploy(shop.connect(), { ...stack, services }));
+    assert.equal(plan.dangers?.map(({ code }) => code).join(), isWritten ? 'tag-moved' : undefined);
+  }
 });
 
 test("[RLS15] an image's volume that nothing has written to makes no upgrade", async () => {

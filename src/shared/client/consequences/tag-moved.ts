@@ -1,6 +1,7 @@
 /** A service with data that restarts only because its image's tag has another digest now (CHG10). */
 import { isJob } from '../../model/checks/service-checks.ts';
 import { declaredSpecData } from '../../model/data/data.ts';
+import type { Reports } from '../../model/services/databases.ts';
 import { replacesRunningTasks } from '../../model/services/dirty.ts';
 import { routesIn } from '../../model/routes/route-matching.ts';
 import { isBuilt } from '../../model/images/built.ts';
@@ -32,6 +33,7 @@ export function* tagMoved(
   before: ServiceSpec,
   after: ServiceSpec,
   own: ReadonlySet<string>,
+  reports: Reports,
 ): Iterable<Finding> {
   const { name, labels } = after.annotations;
   const [{ image: old }, { image }] = [containerOf(before), containerOf(after)];
@@ -39,11 +41,12 @@ export function* tagMoved(
   if (isBuilt(after) || isPinnedInFile || own.has(tagOf(after))) return;
   const hasMoved = old.includes('@') && image.includes('@') && tagOf(before) === tagOf(after);
   if (!hasMoved || canonicalImage(old) === canonicalImage(image)) return;
-  const data = declaredSpecData(before).find(({ writes, kind }) => writes && kind !== 'anonymous');
+  const named = declaredSpecData(before).find(({ writes, kind }) => writes && kind !== 'anonymous');
+  const data = named?.name ?? reports(before).imageVolumes[0];
   if (data === undefined || isJob(after) || taskCount(before) === 0) return;
   if (replacesRunningTasks(before, withContainer(after, { image: old }))) return;
   const text =
     `service ${name} has data, and restarts only because the tag ${unpinned(image)} has moved. ` +
     'Keep its image with --resolve-image changed, or name the services to deploy with --service';
-  yield warning('tag-moved', name, data.name, text);
+  yield warning('tag-moved', name, data, text);
 }

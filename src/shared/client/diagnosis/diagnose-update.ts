@@ -1,5 +1,6 @@
 /** Why the last update of a service did not complete. */
-import { dataText, declaredSpecData } from '../../model/data/data.ts';
+import { dataText, specDataUses, UNREPORTED } from '../../model/data/data.ts';
+import type { Reports } from '../../model/services/databases.ts';
 import { migrationTest } from '../../model/services/releases.ts';
 import { stallOf } from '../../model/services/update-stall.ts';
 import { DOCKER_LABEL, stackOf } from '../../stack/labels.ts';
@@ -10,10 +11,14 @@ import { type Diagnosis, serviceObject, skeinCommand } from './diagnosis.ts';
 
 const { PAUSED, ROLLBACK_PAUSED, ROLLBACK_COMPLETED } = UpdateStatusUpdateState;
 
-const writtenBy = ({ spec }: Service) => declaredSpecData(spec).filter(({ writes }) => writes);
-
 /** What a rollback of the service has left as it is, with its stack's named volumes, such as a database's. Empty if it writes to no data. */
-export function dataAfterRollback(service: Service, all: Iterable<Service> = []): string {
+export function dataAfterRollback(
+  service: Service,
+  all: Iterable<Service> = [],
+  reports: Reports = () => UNREPORTED,
+): string {
+  const writtenBy = ({ spec }: Service) =>
+    specDataUses(spec, reports(spec)).filter(({ writes }) => writes);
   const own = writtenBy(service);
   if (own.length === 0) return '';
   const stack = stackOf(service);

@@ -5,6 +5,7 @@ import type { Finding } from '../../consequences/facts.ts';
 import { lostVariables } from '../../consequences/lost-variables.ts';
 import { olderBuild } from '../../consequences/older-build.ts';
 import { ownTags, tagMoved } from '../../consequences/tag-moved.ts';
+import { reportsIn } from '../../reported-data.ts';
 import { type Draft, nameOf, type Stored } from '../draft.ts';
 import type { PlannedObjects } from '../resolving.ts';
 import { recordOf, variablesOf } from '../../variables-label.ts';
@@ -36,6 +37,7 @@ export function* fileDangers(draft: Draft, objects: PlannedObjects): Iterable<Fi
   const stored = new Map(current.services.map((service) => [nameOf(service), service.spec]));
   const changed = new Map(change.specs.map((spec) => [spec.annotations.name, spec]));
   const own = ownTags([...services, ...(selection?.others ?? [])], builtImages);
+  const reports = reportsIn(current.serviceData);
   const payloadOf = payloadFinder(draft, objects);
   const unsetOf = Map.groupBy(unsetValues, ({ kind, object }) =>
     kind === 'secret' || kind === 'config' ? '' : object,
@@ -66,6 +68,6 @@ export function* fileDangers(draft: Draft, objects: PlannedObjects): Iterable<Fi
     yield* olderBuild(before, spec, desired.aheadOfCheckout?.includes(name) === true);
     if (after === undefined) continue;
     // Naming a service asks for its newest image.
-    if (selection?.named.includes(name) !== true) yield* tagMoved(before, after, own);
+    if (selection?.named.includes(name) !== true) yield* tagMoved(before, after, own, reports);
   }
 }
