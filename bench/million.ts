@@ -86,6 +86,9 @@ async function runRow(session: Session, row: Row, checkout: string | undefined):
   const { manager, crowd } = side;
   assert(manager instanceof SkeinManager);
   joined = crowd;
+  // Fills the compile cache, which a version that was just extracted lacks.
+  await manager.command('service', 'ls', '--help');
+  await manager.command('stack', 'deploy', '--help');
   const begin = (work: string): void => void (current = { work, fromMs: clockMs() });
   return await row.run({ ...side, manager, size: row.size, stack, begin });
 }

@@ -73,10 +73,12 @@ async function create(cluster: Cluster, services = servicesOf(cluster.size)): Pr
       await untilStarted(cluster, tasks);
     },
   );
+  const { anonymous } = cluster.manager.stat.proportionalBytes();
   return [
     [shape, 'time', 's', wallMs / 1000],
     [shape, 'CPU', 's', cpuMs / 1000],
     [shape, 'peak memory', 'MiB', peakBytes / 2 ** 20],
+    [shape, 'private memory afterwards', 'MiB', anonymous / 2 ** 20],
   ];
 }
 
