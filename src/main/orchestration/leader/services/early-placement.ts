@@ -40,7 +40,7 @@ export const DRAFTS = {
   /** A wave of at most this many drafts waits for no other wave. */
   few: 10,
   /** Larger waves wait while this many drafts are open, and their writes while this many tasks are uncommitted. */
-  max: 2000,
+  max: 4000,
   /** How long a wave waits for the threads. */
   timeoutMs: 2000,
   /** After a timeout, no drafts are made for this long. */
@@ -237,8 +237,8 @@ export class EarlyPlacement {
       });
     let perWrite: number | undefined;
     for (let at = 0; at < ordered.length && wave.isCurrent(); at += perWrite ?? 1) {
-      if (ordered.length > this.#limits.few && this.#isLogBehind()) {
-        yield this.#leading.store.settled();
+      while (ordered.length > this.#limits.few && this.#isLogBehind()) {
+        yield* this.#untilCommit();
         if (!wave.isCurrent()) return;
       }
       yield (tx) => {
@@ -259,6 +259,18 @@ export class EarlyPlacement {
   #isLogBehind(): boolean {
     const { store } = this.#leading;
     return store.head(taskCount) - store.view(taskCount) >= this.#limits.max;
+  }
+
+  /** Waits for the next commit. Fails if the writes in flight are aborted instead. */
+  *#untilCommit(): Part {
+    const { store } = this.#leading;
+    const { promise, resolve } = Promise.withResolvers<unknown>();
+    const unwatch = store.watch(resolve);
+    try {
+      yield Promise.race([promise, store.settled()]);
+    } finally {
+      unwatch();
+    }
   }
 
   /** The drafts that are not tasks. A write may have been rejected, so the head decides. */
