@@ -336,6 +336,15 @@ test('[VAPI75] the mount, and not the name, makes a volume a sent directory', as
   assert.deepEqual(lab.onDisk(), ['shop_dir-uploads']);
 });
 
+test('[VAPI75] a restored volume is not taken for a sent directory', async (t) => {
+  const lab = await openLab(t);
+  await lab.volume('shop_data', 'shop', { receivesFiles: true });
+  await lab.deploy({ own: ['shop_data'] });
+  await assert.rejects(lab.rm('--volumes', 'shop'), /Add --yes/);
+  await lab.rm('--volumes', '--yes', 'shop');
+  assert.deepEqual(lab.onDisk(), []);
+});
+
 test('[VAPI75] a volume stays external until a deploy declares it as its own', async (t) => {
   const lab = await openLab(t);
   for (const name of ['older', 'tracked', 'returned', 'undone']) await lab.volume(name, 'shop', {});

@@ -1,7 +1,6 @@
 /** What a stack's deploys have said about its volumes. It is stored, because the services may be gone when it matters (VAPI75). */
 import { deepEqual } from '../../../shared/kit/deep-equal.ts';
-import { ANONYMOUS } from '../../../shared/model/data/node-data.ts';
-import { isSentDirectory } from '../../../shared/model/data/sent-archives.ts';
+import { isSentDirectory, mayReceiveFiles } from '../../../shared/model/data/sent-archives.ts';
 import { localVolumesOf } from '../../../shared/model/data/volumes.ts';
 import { isRun } from '../../../shared/model/services/runs.ts';
 import { declaringStackOf, stackOf } from '../../../shared/stack/labels.ts';
@@ -46,8 +45,8 @@ export function declarationOf(
       mounts.some(isExternal),
     isSentDirectory:
       stored?.isSentDirectory === true ||
-      // Every restored record begins with this flag.
-      (records.some((record) => record.receivesFiles) && !ANONYMOUS.test(name)) ||
+      // Every restored record has this flag, whatever its volume is.
+      (records.some((record) => record.receivesFiles) && mayReceiveFiles(name, stack)) ||
       mounts.some(({ mount }) => isSentDirectory(mount)),
   };
 }
