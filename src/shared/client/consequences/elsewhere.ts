@@ -3,10 +3,11 @@ import { constraintTest } from '../../model/placement/constraints.ts';
 import { replicasShare, sharesData } from '../../model/data/data-sharing.ts';
 import { dataText, type DataUse, isWithin } from '../../model/data/data.ts';
 import { bindModeOf } from '../../model/data/node-data.ts';
+import { isSentDirectory } from '../../model/data/sent-archives.ts';
 import { isLocalVolume } from '../../model/data/volumes.ts';
 import { stackOf } from '../../stack/labels.ts';
 import { VolumeMode } from '../../wire/gen/volume_records.ts';
-import { skeinCommand } from '../diagnosis/diagnosis.ts';
+import { nodeNames, skeinCommand } from '../diagnosis/diagnosis.ts';
 import {
   boundServices,
   excludes,
@@ -149,6 +150,22 @@ function* excludedHolders(update: Update): Iterable<Finding> {
   }
 }
 
+/** A volume that seems to be new, while a node that could have it is down (CHG36). */
+function* onUnreportedNodes(update: Update): Iterable<Finding> {
+  const { facts, before, after } = update;
+  const matches = constraintTest(after.spec.task.placement?.constraints ?? []);
+  const down = facts.unreportedNodes?.().filter(matches) ?? [];
+  if (down.length === 0 || taskCount(after.spec) === Infinity) return;
+  for (const use of newAmong(after.uses, before?.uses)) {
+    const { mount, key } = use;
+    if (mount === undefined || !isLocalVolume(mount) || isSentDirectory(mount)) continue;
+    if (isExternalOfStack(after.spec, use) || facts.keysOfVolume(key, after.spec)?.length) continue;
+    if (facts.volumes().some(({ name, record }) => name === key && record !== undefined)) continue;
+    const text = `service ${after.name} may start on a new, empty volume ${use.name}. If its data is on a node that is down (${nodeNames(down)}), wait until that node is up`;
+    yield left(update, use, text);
+  }
+}
+
 /** A new mount of a directory that contains those of other services in its stack. */
 function* aroundDirectories(update: Update): Iterable<Finding> {
   const { facts, before, after, specAfter } = update;
@@ -170,6 +187,6 @@ function* aroundDirectories(update: Update): Iterable<Finding> {
 }
 
 export const elsewhere = (update: Update): Finding[] =>
-  [onTwoNodes, excluded, excludedHolders, aroundDirectories].flatMap((rule) =>
+  [onTwoNodes, excluded, excludedHolders, onUnreportedNodes, aroundDirectories].flatMap((rule) =>
     Array.from(rule(update)),
   );
