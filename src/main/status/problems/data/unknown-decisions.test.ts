@@ -85,7 +85,7 @@ test('[BAK85] both problems show every candidate, and their commands change noth
   const { problems } = await clusterWith({ shop_db: volume, shop_files: volume });
   const decision =
     'the cluster has no record of some data of stack shop, as after a return to a snapshot or a cluster backup. ' +
-    'The data in use on h1 is newer, unless it went back too. Taking other data sets it aside, with all writes since then. ' +
+    'The data in use on h1 lacks recent writes if its node went back too. Taking other data sets it aside, with all writes since then. ' +
     'You can take the copy on node h2 from 1970-01-01T00:00:01Z, the newest of these: "skein volume revert shop_db.skein-new"; ' +
     'or backup p5 from 1970-01-01T00:00:05Z, not the newest: "skein backup restore shop --id p5". ' +
     'Not shown: 2 more, which may have other writes if the cluster went back twice. ' +

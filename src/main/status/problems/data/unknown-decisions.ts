@@ -74,7 +74,7 @@ export function decisionSentences(view: View, decision: Decision): string[] {
   const hidden = candidates.length - shown.length;
   return [
     `the cluster has no record of some data of ${subject}, as after a return to a snapshot or a cluster backup`,
-    `The data ${inUse} is newer, unless it went back too`,
+    `The data ${inUse} lacks recent writes if its node went back too`,
     'Taking other data sets it aside, with all writes since then',
     `You can take ${shown.map((each) => candidateText(each, latest, decision)).join('; or ')}`,
     ...(hidden === 0
