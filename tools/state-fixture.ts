@@ -36,11 +36,14 @@ import {
   addBuiltImage,
   addCarriedArchive,
   addDataToLose,
+  addDataToStrand,
   addEarlyRestore,
+  addHandMadeVolume,
   addImageVolume,
   addLostLog,
   addRemovedFile,
   addRemovedStack,
+  handleStrandedData,
   recoverLostData,
 } from './state-fixture/data.ts';
 import { assertHasExpected, assertHasSavedTables, expectStored } from './state-fixture/expected.ts';
@@ -50,6 +53,7 @@ import {
   addReleaseThatStays,
   addServerAndClient,
   addStartingService,
+  addUndoRight,
 } from './state-fixture/releases.ts';
 
 const ROOT = join(import.meta.dirname, '..');
@@ -416,6 +420,7 @@ async function writeHost(undo: Undo, entry: string): Promise<Written> {
   await addRemovedFile(a);
   await addRemovedStack(a);
   await addImageVolume(a);
+  await addHandMadeVolume(a);
   await addServerAndClient(a);
   const joins = [
     `--join-addr=${a.namespace.address}:2377`,
@@ -428,6 +433,7 @@ async function writeHost(undo: Undo, entry: string): Promise<Written> {
   await turnOnFailover(a, c);
   await recoverLostData(a, lostVolume);
   await addLeases(a);
+  await addDataToStrand(a);
   const token = await addSettings(a, undo);
   await using running = new AsyncDisposableStack();
   const zone = { zone: 'managed.test', address: '127.0.0.1', port: 5300 };
@@ -448,9 +454,11 @@ async function writeHost(undo: Undo, entry: string): Promise<Written> {
   await addEarlyRestore(a);
   await addVolumes(a, b);
   await a.until('skein exec rescued -- test -e /data/row');
+  await handleStrandedData(a);
   await addOutage(a);
   await addUpdates(a);
   await addOpenChecks(a);
+  await addUndoRight(a);
   await a.until(`skein dns ls | grep '192.0.2.1.*ok'`);
   await a.sh(
     `curl -sS --noproxy '*' -H 'Host: shop.localhost' http://${a.namespace.address}/logged`,
@@ -464,6 +472,7 @@ async function writeHost(undo: Undo, entry: string): Promise<Written> {
   assert.equal((await a.daemon.stop()).code, 0);
   await a.daemon.kill(); // The traffic process outlives a stop.
   await assertHasSavedTables(join(HOME, 'a/state'));
+  await a.sh('grep startedAt a/data/volumes/intact.skein-*/skein-copy.json');
   await a.engine.stop();
   const stackFiles = ['compose.yaml', 'payload', 'staff', 'sent', 'created', 'early'];
   const parts = ['a/state', 'a/data/volumes', 'a/data/engine-id', 'vault', ...stackFiles];

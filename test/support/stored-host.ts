@@ -176,16 +176,21 @@ export class StoredHost {
     return stdout.trim();
   }
 
-  /** Deploys the project in `HOME/STACK` as from a laptop, with a stand-in for ssh. Returns both outputs. */
-  deploySent(stack = 'sent'): Promise<string> {
+  /** The same with a stand-in for ssh, which runs the requested command, or a key's forced one, on this host. */
+  shAsLaptop(line: string, forcedCommand = 'sh -c "$last"'): Promise<string> {
     const scripts = {
-      ssh: 'case $1 in -G|-O) exit;; esac; for last; do :; done; exec sh -c "$last"',
+      ssh: `case $1 in -G|-O) exit;; esac; for last; do :; done; exec ${forcedCommand}`,
       skein: `exec env ${this.#command.map((word) => `'${word}'`).join(' ')} "$@"`,
     };
     mkdirSync(join(HOME, 'bin'), { recursive: true });
-    for (const [name, line] of Object.entries(scripts))
-      writeFileSync(join(HOME, 'bin', name), `#!/bin/sh\n${line}\n`, { mode: 0o755 });
-    return this.sh(`PATH=${HOME}/bin:$PATH
+    for (const [name, script] of Object.entries(scripts))
+      writeFileSync(join(HOME, 'bin', name), `#!/bin/sh\n${script}\n`, { mode: 0o755 });
+    return this.sh(`PATH=${HOME}/bin:$PATH; ${line}`);
+  }
+
+  /** Deploys the project in `HOME/STACK` as from a laptop. Returns both outputs. */
+  deploySent(stack = 'sent'): Promise<string> {
+    return this.shAsLaptop(`
       skein stack deploy --socket ssh://root@a.invalid${HOME}/a/control.sock --resolve-image never \\
         -c ${stack}/compose.yaml ${stack} >sent.log 2>&1 || { cat sent.log; exit 1; }
       cat sent.log`);

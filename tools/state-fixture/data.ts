@@ -1,4 +1,4 @@
-/** What sent files and anonymous volumes store after a removal, a lost host, or a deploy from another checkout. */
+/** What sent files and volumes store after a removal, a lost host, or a deploy from another checkout. */
 import assert from 'node:assert/strict';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -106,7 +106,12 @@ export async function addRemovedStack(a: StoredHost): Promise<void> {
   for (const data of [{}, { external: true, name: 'given_data' }])
     await deployFile(a, 'given', { services: { web }, volumes: { data } });
   await a.sh('skein stack rm given');
-  await expectStored(a, 'an external volume', "a removed service's directory");
+  await expectStored(
+    a,
+    'an external volume',
+    'an external declaration',
+    "a removed service's directory",
+  );
 }
 
 /** The service is stopped, because a fixture has no containers: a running one would lose another log. */
@@ -177,4 +182,40 @@ export async function addEarlyRestore(a: StoredHost): Promise<void> {
   await a.until(`test ! -e a/data/volumes/${name}`);
   await a.sh('skein backup restore --yes --target vault --to a early');
   await expectStored(a, 'an anonymous volume without a service', 'a wait for after_restore');
+}
+
+const createWriter = (service: string, ...volumes: readonly string[]): string =>
+  `skein service create -q --name ${service} --resolve-image never --stop-grace-period 1s \\
+    ${volumes.map((name) => `--mount type=volume,src=${name},dst=/${name}`).join(' ')} \\
+    busybox sh -c 'for name in ${volumes.join(' ')}; do echo written >/$name/row; done; exec sleep 9999'`;
+
+/** A volume whose driver options no mount names. `a` must be the only node. */
+export async function addHandMadeVolume(a: StoredHost): Promise<void> {
+  await a.engine.docker('volume', 'create', '--opt=type=tmpfs', '--opt=device=tmpfs', 'handmade');
+  await a.sh(createWriter('handmade', 'handmade'));
+  await expectStored(a, "a hand-made volume's node");
+  await a.sh('skein service stop handmade');
+}
+
+/** Gives `b` a volume that no service mounts, and two that have a standby copy on `a`. */
+export async function addDataToStrand(a: StoredHost): Promise<void> {
+  await a.sh(`
+    for name in intact damaged; do skein volume update --mode follow --copies 1 --copy-every 1h $name; done
+    skein node update --availability pause a
+    ${createWriter('dropped', 'dropped')}
+    ${createWriter('stranded', 'intact', 'damaged')}
+    skein node update --availability active a
+    skein service rm dropped`);
+  for (const name of ['intact', 'damaged'])
+    await a.until(`skein volume inspect ${name} --format json | grep '"copiedAt": *"'`);
+}
+
+/** Once `b` is down, one of its volumes is removed, and a failover sets a changed copy aside. */
+export async function handleStrandedData(a: StoredHost): Promise<void> {
+  await a.until(`skein node ls | grep ' b .*down'`);
+  await a.sh(`
+    skein volume rm --yes dropped
+    rm a/data/volumes/damaged.skein-*/_data/row
+    skein volume failover --yes damaged 2>&1 | grep 'is set aside'`);
+  await expectStored(a, "a removed volume's data", "a set-aside copy's position");
 }

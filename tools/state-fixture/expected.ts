@@ -12,11 +12,13 @@ import { backupStates } from '../../src/main/workloads/volumes/backup-state.ts';
 import { removedRepositories } from '../../src/main/workloads/volumes/backups/repository-stacks.ts';
 import { backupStarts } from '../../src/main/workloads/volumes/backups/starts.ts';
 import { unknownBackups } from '../../src/main/workloads/volumes/backups/unknown.ts';
+import { volumeDeclarations } from '../../src/main/workloads/volumes/declarations.ts';
 import { anonymousRecords } from '../../src/main/workloads/volumes/node-data/kept-volumes.ts';
 import {
   bindRecords,
   serviceMountsRecords,
 } from '../../src/main/workloads/volumes/node-data/stored.ts';
+import { removedData } from '../../src/main/workloads/volumes/removed-data.ts';
 import {
   copyHistories,
   volumePolicies,
@@ -27,9 +29,15 @@ import { archivesOf } from '../../src/shared/model/data/sent-archives.ts';
 import { hasDetectedAddress } from '../../src/shared/model/networks/public-addresses.ts';
 import { containerOf } from '../../src/shared/spec/edit.ts';
 import { BackupHold } from '../../src/shared/wire/gen/backups.ts';
-import { StoredCheck, StoredRelease } from '../../src/shared/wire/gen/releases.ts';
+import {
+  StoredCheck,
+  StoredRelease,
+  StoredReplacedSpec,
+  StoredStackLock,
+} from '../../src/shared/wire/gen/releases.ts';
 import { NetworkChanges, RouteChanges } from '../../src/shared/wire/gen/routes.ts';
 import { StoreSnapshot } from '../../src/shared/wire/gen/snapshot.ts';
+import type { DataPosition, VolumeRecord } from '../../src/shared/wire/gen/volume_records.ts';
 import type { Codec } from '../../src/shared/wire/runtime.ts';
 import { WAIT_MS } from '../../test/support/hosts.ts';
 import { HOME, type StoredHost } from '../../test/support/stored-host.ts';
@@ -63,6 +71,14 @@ const taskLabel =
     tasks
       .flatMap(({ annotations }) => annotations.labels[`com.skein.${name}`] ?? [])
       .some((each) => value === undefined || each === value);
+
+const copyPosition =
+  (positionsOf: (record: VolumeRecord) => readonly (DataPosition | undefined)[]): Test =>
+  ({ resources }) =>
+    volumeRecords
+      .among(resources)
+      .flatMap(positionsOf)
+      .some((each) => each?.isCopy && each.earliest !== undefined && each.latest !== undefined);
 
 function hasCarriedArchive({ services, secrets }: StoreSnapshot): boolean {
   const data = new Map(secrets.map(({ id, spec }) => [id, spec.data]));
@@ -146,6 +162,39 @@ const EXPECTED = {
     internalSecrets(stored, 'release', StoredRelease).some(
       ({ release }) => release.upgrades.length > 0,
     ),
+  'an undo right': (stored) =>
+    internalSecrets(stored, 'stack-lock', StoredStackLock).some(
+      ({ undoRight }) => undoRight !== undefined,
+    ),
+  'a replaced spec': (stored) =>
+    internalSecrets(stored, 'replaced-spec', StoredReplacedSpec).some(
+      ({ spec }) => spec !== undefined,
+    ),
+  'an external declaration': ({ resources }) =>
+    volumeDeclarations.among(resources).some(({ isExternal }) => isExternal),
+  "a sent directory's declaration": ({ resources }) =>
+    volumeDeclarations.among(resources).some(({ isSentDirectory }) => isSentDirectory),
+  "a removed volume's data": ({ resources }) => removedData.among(resources).length > 0,
+  "a hand-made volume's node": ({ resources }) =>
+    volumePolicies
+      .among(resources)
+      .some(({ name, holders }) => name === 'handmade' && holders.length > 0),
+  'a chosen mode': ({ resources }) =>
+    volumePolicies.among(resources).some(({ isChosen }) => isChosen),
+  "a standby copy's position": copyPosition(({ standbys }) =>
+    standbys.map(({ position }) => position),
+  ),
+  "a previous copy's position": copyPosition(({ standbys }) =>
+    standbys.map(({ previous }) => previous?.position),
+  ),
+  "a set-aside copy's position": copyPosition(({ setAside }) =>
+    setAside.map(({ position }) => position),
+  ),
+  "an automatic failover's position": copyPosition(({ failedOver }) => [failedOver?.position]),
+  "an unknown backup's position": ({ resources }) =>
+    unknownBackups
+      .among(resources)
+      .some(({ backups }) => backups.some(({ position }) => position !== undefined)),
 } satisfies Record<string, Test>;
 
 /** Resolves with the first state of the cluster that passes the test. */

@@ -1,6 +1,7 @@
 /** What the leader stores while it judges releases and replaces tasks. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { publicKeyOf } from '../../src/main/cluster/ssh/authorized-key.ts';
 import { TaskState } from '../../src/shared/wire/gen/types.ts';
 import { HOME, type StoredHost } from '../../test/support/stored-host.ts';
 import { expectStored, untilStored } from './expected.ts';
@@ -79,6 +80,14 @@ services:
   web: { image: busybox, deploy: { replicas: $REPLICAS, placement: { constraints: [node.labels.absent==true] } } }
 `;
 
+const DELEGATED_STACK = `
+services:
+  web: { image: busybox, command: [sleep, '$REPLICAS'], deploy: { replicas: $REPLICAS, placement: { constraints: [node.labels.absent==true] } } }
+`;
+
+const DEPLOYER_KEY =
+  'ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIIxBGwEANW66Iu4yQtvOuscy+YrruHqKlwVZOSEc3BEM';
+
 /** A client that exits once while its server starts, and an update of that server, which declares no port. `a` must be the only node. */
 export async function addServerAndClient(a: StoredHost): Promise<void> {
   writeFileSync(join(HOME, 'peers.yaml'), PEERS_STACK);
@@ -153,4 +162,19 @@ export async function addOpenChecks(a: StoredHost): Promise<void> {
     `export REPLICAS; for REPLICAS in 1 2; do ${detached} -c waiting.yaml continued; done`,
   );
   await expectStored(a, 'a continued check');
+}
+
+/** A deployer's release whose check stays open, so its token may still restore the spec that it has replaced. */
+export async function addUndoRight(a: StoredHost): Promise<void> {
+  writeFileSync(join(HOME, 'delegated.yaml'), DELEGATED_STACK);
+  const { fingerprint } = publicKeyOf(DEPLOYER_KEY);
+  const forced = `skein dial-stdio --as robot --key ${fingerprint} --socket ${HOME}/a/control.sock`;
+  await a.sh(`
+    echo '${DEPLOYER_KEY}' | skein token create robot --role deployer --stack delegated --ssh-key -
+    export REPLICAS=0; ${DEPLOY} -c delegated.yaml delegated`);
+  await a.shAsLaptop(
+    `export REPLICAS=1; ${DEPLOY} --socket ssh://root@a.invalid --detach --timeout 0 -c delegated.yaml delegated`,
+    forced,
+  );
+  await expectStored(a, 'an undo right', 'a replaced spec');
 }
