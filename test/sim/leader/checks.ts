@@ -247,6 +247,8 @@ function checkSlot(row: TaskRow, view: View, isNew: boolean): void {
 function checkStartsAlone(row: TaskRow, specs: readonly Service[], view: View): void {
   const [service] = specs;
   if (service === undefined || specs.some(startsFirst)) return;
+  // A task that the same commit stops again never starts.
+  if (!isWanted(view.tasks.get(row.id) ?? row)) return;
   const other = slotRows(row, service, view).find(
     (each) => each.id !== row.id && isAlive(each) && each.desiredState >= TaskState.RUNNING,
   );
