@@ -302,7 +302,7 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
   },
   'drain-waits-for-backoff': {
     what: 'an old task keeps running on a drained node while its replacement is in backoff',
-    seed: 393,
+    seed: 642,
     file: PLAN,
     changes: [{ right: '[...drained, ...reportPause(', wrong: '[...reportPause(' }],
   },
