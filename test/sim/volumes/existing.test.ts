@@ -86,7 +86,7 @@ class Lab extends MovingCluster {
       const volumes = Array.from(all, ([name, data]) => ({
         name,
         isLocal: data !== SHARE,
-        size: data.includes('#') ? { bytes: 0 } : undefined,
+        size: { bytes: data.includes('#') ? 0 : data.length },
       }));
       this.nodes.report(id, ReportVolumesRequest.create({ volumes })).catch(this.world.fail);
     }
@@ -139,6 +139,43 @@ test('[VOL14] a volume that is empty on several nodes follows its first writer',
   const [nodeId] = await lab.start('writer');
   const [record] = lab.records();
   assert.deepEqual([record?.mode, record?.home?.nodeId], [VolumeMode.FOLLOW, nodeId]);
+});
+
+const GROUP = { 'com.skein.data': 'shared', 'com.skein.data-group': 'db' };
+
+test("[VOL17] a group's first writer brings the readers to its node, and leaves other tasks alone", async () => {
+  const lab = await Lab.with({});
+  assert.deepEqual(await lab.start('db', { ...READER, replicas: 3 }), ['n1', 'n2', 'n3']);
+  await lab.start('agent', { ...READER, replicas: 'global' });
+  await lab.start('single', { ...READER, constraints: ['node.id==n2'] });
+  const others = () => ['agent', 'single'].flatMap((name) => lab.wanted(name).map(({ id }) => id));
+  const before = others();
+  await lab.start('writer', { serviceLabels: GROUP, constraints: ['node.id==n2'] });
+  assert.deepEqual([lab.where(), others(), lab.splitProblem()], [['n2', 'n2', 'n2'], before, '']);
+});
+
+test('[SPLIT7] readers that a writer has left on other nodes are a problem until they restart', async () => {
+  const lab = await Lab.with({});
+  await lab.start('db', { ...READER, replicas: 3 });
+  assert.equal(lab.splitProblem(), '');
+  await lab.start('writer', { constraints: ['node.id==n2'] });
+  assert.match(lab.splitProblem(), /data is on n2, but tasks of db read .* on n1, n3\./);
+  await lab.deploy('db', { ...READER, replicas: 3, image: 'next' });
+  for (let second = 0; second < 60; second += 1) {
+    await lab.pass(1);
+    assert.equal(lab.splitProblem(), '');
+  }
+  assert.deepEqual(lab.where(), ['n2', 'n2', 'n2']);
+});
+
+test("[VOL18] a reader's empty volume moves to the node that its first writer needs", async () => {
+  for (const needs of [{ constraints: ['node.id==n3'] }, { also: 'big' }]) {
+    const lab = await Lab.with({});
+    await lab.start('other', { volume: 'big', constraints: ['node.id==n3'] });
+    assert.notDeepEqual(await lab.start('db', READER), ['n3']);
+    await lab.deploy('writer', { ...needs, serviceLabels: GROUP });
+    await lab.until('both run on n3', () => [lab.where(), lab.where('writer')].join() === 'n3,n3');
+  }
 });
 
 test('[VOL14] tasks stay on the nodes that have a plain volume, and readers use them all', async () => {
@@ -212,7 +249,7 @@ test("[VOL13] the task's other volume comes to the node with options, and does n
   assert.equal(lab.home('up').engine.id, 'n2');
 });
 
-test('[VOL15] [SPLIT6] an upgrade moves no task from a namesake, and the next task finds the volume', async () => {
+test('[VOL15] [SPLIT6] [SPLIT7] an upgrade moves no task from a namesake, and the next task finds the volume', async () => {
   for (const [data, options] of [
     [FILES, READER],
     [SHARE, READER],
@@ -235,7 +272,10 @@ test('[VOL15] [SPLIT6] an upgrade moves no task from a namesake, and the next ta
     await lab.elect();
     await lab.pass(120);
     assert.deepEqual([lab.wanted('db')[0]?.id, lab.where()], [task?.id, [task?.nodeId]]);
-    assert.match(lab.splitProblem(), data === SHARE ? /with driver options on n2/ : /^$/);
+    assert.match(
+      lab.splitProblem(),
+      data === SHARE ? /with driver options on n2/ : /data is on n2, but tasks of db read/,
+    );
     assert.deepEqual(await lab.start('db', { ...options, image: 'next' }), ['n2']);
     assert.equal(lab.splitProblem(), '');
   }

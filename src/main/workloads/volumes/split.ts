@@ -13,6 +13,7 @@ import { handMadeOn, volumeLackedBy } from './holders.ts';
 import { machineOf } from './machines.ts';
 import { placedTasks, type ServiceMount, taskMounts } from './mounts.ts';
 import { placeOf, volumeRecords } from './stored.ts';
+import { nodesWithData, strayReaders } from './stray-readers.ts';
 import { gatherCommands } from '../../../shared/client/consequences/fixes.ts';
 
 /** The volume of one name on a host. */
@@ -151,6 +152,39 @@ const isAllowedOnAny = (view: View, task: TaskRow, places: readonly VolumePlace[
     .flatMap(({ nodeId }) => view.nodes.get(nodeId) ?? [])
     .some(constraintTest(task.shared().spec.placement?.constraints ?? []));
 
+/** @param unused the other separate volumes, which stay listed */
+function ofReaders(
+  view: View,
+  volume: NamedVolume,
+  mounts: readonly ServiceMount[],
+  reports: ReadonlyMap<string, ReportedVolume>,
+  unused: readonly Part[],
+): VolumeSplit | undefined {
+  const { name, record } = volume;
+  const sources = nodesWithData(view, volume, mounts, reports);
+  const tasks = strayReaders(view, volume, mounts, reports, sources);
+  if (tasks.length === 0) return undefined;
+  const usersOf = (rows: readonly TaskRow[]): Set<string> =>
+    new Set(rows.map((row) => row.shared().serviceAnnotations.name).toSorted());
+  const parts = [...Map.groupBy(tasks, ({ nodeId }) => nodeId)].flatMap(([nodeId, rows]) => {
+    const [node, report] = [view.nodes.get(nodeId), reports.get(nodeId)];
+    return node && report ? { node, report, users: usersOf(rows) } : [];
+  });
+  const nodes = parts.map(({ node }) => node);
+  const others = unused.filter((part) => !nodes.map(machineOf).includes(machineOf(part.node)));
+  const users = [...usersOf(tasks)];
+  const setMode = (mode: string): string => skeinCommand('volume', 'update', '--mode', mode, name);
+  const problem =
+    `its data is on ${nodeNames(sources)}, but tasks of ${users.join(', ')} read a separate volume of that name on ${nodeNames(nodes)}. ` +
+    `If each node should have its own, run "${setMode('per-node')}". Otherwise restart them, which brings them to the data and deletes nothing`;
+  const commands = [
+    ...(record?.mode === VolumeMode.LOOSE ? [setMode('follow')] : []),
+    ...users.map((user) => skeinCommand('service', 'update', '--force', user)),
+  ];
+  const volumes = separateVolumes([...parts, ...others]);
+  return { volumes, problem, command: commands.join(' && ') };
+}
+
 /** @param reports the volumes of this name, by node ID */
 export function splitOf(
   view: View,
@@ -164,6 +198,9 @@ export function splitOf(
   if (reports.values().some(({ isLocal }) => !isLocal)) return undefined;
   const fixed = mounts.filter(({ name, mount }) => name === mount.source && !name.includes('{{'));
   const parts = partsOf(view, volume, fixed, reports);
+  const hasUsers = parts.some(({ users }) => users.size > 0);
+  const ofStrays = hasUsers ? undefined : ofReaders(view, volume, fixed, reports, parts);
+  if (ofStrays !== undefined) return ofStrays;
   if (parts.length < (record?.home === undefined ? 2 : 1)) return undefined;
   const volumes = separateVolumes(parts);
   // Outside stacks, a volume on each node is Swarm's documented default.

@@ -1,5 +1,5 @@
-/** Replaces the tasks that their group has left behind, as after a move of its volumes (HOST3). */
-import { needsOneHost } from '../../../../shared/model/data/data-groups.ts';
+/** Replaces the tasks that their group has left behind, as after a move of its volumes (HOST3) or when a writer joins (VOL17). */
+import { groupNameOf, needsOneHost } from '../../../../shared/model/data/data-groups.ts';
 import { claimantOfSlot } from '../../../../shared/model/data/data.ts';
 import { isAvailable } from '../../../../shared/model/nodes/node-status.ts';
 import { timestampOf } from '../../../../shared/model/time.ts';
@@ -9,6 +9,7 @@ import type { Controller, Leading } from '../../../cluster/store/controller.ts';
 import type { View } from '../../../cluster/store/view.ts';
 import { homesOf } from './data-pin.ts';
 import { canFollow, hostPinOf, joinPinOf, placedTasksOf } from './host-pin.ts';
+import { readersLeftBy } from './left-readers.ts';
 import { CAUSE_WORDS } from '../../../../shared/model/tasks/task-cause.ts';
 
 const VERDICT = {
@@ -32,10 +33,12 @@ function leftBehind(view: View, serviceId: string): readonly string[] {
 
 export function followGroups({ store, env }: Leading): Controller {
   const members = new Set<string>();
+  /** The services of all groups, any of which may be a new writer. */
+  const grouped = new Set<string>();
   return {
     name: 'groups',
     get ignoresTasks() {
-      return members.size === 0;
+      return grouped.size === 0;
     },
     onChanges(changes, enqueue) {
       let isConcerned = false;
@@ -44,6 +47,11 @@ export function followGroups({ store, env }: Leading): Controller {
           const { id, spec } = change.object;
           if (change.action !== 'remove' && needsOneHost(spec)) members.add(id);
           else members.delete(id);
+          if (change.action !== 'remove' && groupNameOf(spec) !== undefined) grouped.add(id);
+          else grouped.delete(id);
+        } else if (change.kind === 'task' && grouped.has(change.object.serviceId)) {
+          const { serviceId, state } = change.object;
+          if (state >= TaskState.ASSIGNED && state < TaskState.RUNNING) enqueue(serviceId);
         }
         isConcerned ||=
           change.kind === 'task'
@@ -53,11 +61,14 @@ export function followGroups({ store, env }: Leading): Controller {
       if (isConcerned) for (const id of members) enqueue(id);
     },
     *reconcile(serviceId) {
-      const ids = store.head((view) => leftBehind(view, serviceId));
+      const ids = store.head((view) => [
+        ...leftBehind(view, serviceId),
+        ...readersLeftBy(view, serviceId),
+      ]);
       if (ids.length === 0) return undefined;
       yield (tx) => {
         const timestamp = timestampOf(env.nowMs());
-        // The commit enqueues the service again.
+        // The commit, or the next state of a new writer, enqueues the service again.
         for (const id of ids.slice(0, 100)) {
           const status = tx.tasks.get(id)?.status();
           if (status !== undefined)

@@ -30,11 +30,13 @@ export const placedTasksOf = (view: View, { id }: Service): readonly TaskRow[] =
     );
 
 /** Whether replacing the service's tasks on another node loses neither work nor anonymous volumes. */
-export const canFollow = (view: View, service: Service): boolean =>
-  needsOneHost(service.spec) &&
+export const losesNothingElsewhere = (view: View, service: Service): boolean =>
   service.spec.mode?.case === 'replicated' &&
   service.spec.task.restart?.condition !== RestartPolicyRestartCondition.NONE &&
   !hasAnonymousVolumes(view, service);
+
+export const canFollow = (view: View, service: Service): boolean =>
+  needsOneHost(service.spec) && losesNothingElsewhere(view, service);
 
 const idsOf = (nodes: readonly Node[]): readonly string[] => nodes.map(({ id }) => id).toSorted();
 

@@ -7,6 +7,7 @@ import type { Node, Service } from '../../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
 import {
   VolumeMode,
+  VolumeOperationCause,
   type VolumeRecord,
   VolumeRecordState,
 } from '../../../../shared/wire/gen/volume_records.ts';
@@ -19,6 +20,7 @@ import {
 } from '../../../workloads/volumes/bindings.ts';
 import { isSameMachine } from '../../../workloads/volumes/machines.ts';
 import { placedTasks } from '../../../workloads/volumes/mounts.ts';
+import { causeToMove } from '../../../workloads/volumes/moves/wishes.ts';
 import { hasRemovedData } from '../../../workloads/volumes/removed-data.ts';
 import { placeOf, rehomed } from '../../../workloads/volumes/stored.ts';
 import { hasEnded, isWanted, lastReportMs, newestFirst } from '../services/core/tasks.ts';
@@ -73,6 +75,21 @@ export function enlist(view: View, service: Service): Edit | undefined {
     if (!sharesData(service.spec) && !isUnclaimed(record.value)) continue;
     if (placedTasks(view, [service.spec.annotations.name], name).length > 0) continue;
     return { id: record.id, record: withUser(record.value, claimant, binding) };
+  }
+  return undefined;
+}
+
+/** A tentative volume never moves, so one that a reader has created is confirmed when a writer needs it elsewhere (VOL18). */
+export function confirmForWriter(view: View, service: Service): Edit | undefined {
+  for (const { record, mount, name } of bindingsOf(view, claimantOfSlot(service, 1))) {
+    if (mount.readonly || record?.value.state !== NEW) continue;
+    const value = { ...record.value, state: BOUND };
+    const users = value.users.map((user) => user.service);
+    const exists = placedTasks(view, users, name).some(
+      (row) => hasStarted(row) && isSameMachine(view, value.home?.nodeId ?? '', row.nodeId),
+    );
+    if (exists && causeToMove(view, { ...record, value }) === VolumeOperationCause.CONSTRAINTS)
+      return { id: record.id, record: value };
   }
   return undefined;
 }

@@ -23,7 +23,7 @@ import type {
 import { hasEnded, isWanted, lastReportMs } from '../services/core/tasks.ts';
 import { eachTask, type Part } from '../rows.ts';
 import { hasPrepared } from './evidence.ts';
-import { type Edit, enlist, nextEdit } from './observe.ts';
+import { confirmForWriter, type Edit, enlist, nextEdit } from './observe.ts';
 import {
   anonymousRecords,
   volumeMountsOf,
@@ -148,7 +148,7 @@ export class Volumes implements Controller {
         );
         if ((read += 1) % AT_ONCE === 0) yield undefined;
       }
-      yield* this.#apply((view) => enlist(view, service));
+      yield* this.#apply((view) => enlist(view, service) ?? confirmForWriter(view, service));
       isDone = true;
     } finally {
       // A failed reconcile is retried, and must not miss the slots that it had taken.

@@ -7,7 +7,7 @@ import {
 } from '../../../../shared/model/data/data-sharing.ts';
 import { isEngineNode } from '../../../../shared/model/nodes/engines.ts';
 import { BIND_LABEL, bindModeOf, writesDataBind } from '../../../../shared/model/data/node-data.ts';
-import { writesLocalVolume } from '../../../../shared/model/data/volumes.ts';
+import { localVolumesOf } from '../../../../shared/model/data/volumes.ts';
 import { stackOf } from '../../../../shared/stack/labels.ts';
 import type { Service } from '../../../../shared/wire/gen/objects.ts';
 import { SERVICES } from '../../../../shared/wire/gen/services.ts';
@@ -77,13 +77,10 @@ function ofNamesakes(view: View, volumes: readonly NamedVolume[]): Found[] {
 export function splitData(context: Pick<ProblemsContext, 'store' | 'call'>): ProblemSource {
   const { store } = context;
   const read = async (): Promise<SourceReport> => {
-    const services = store.view((view) =>
-      view.nodes.size < 2
-        ? []
-        : [...view.services.all()].filter((each) => stackOf(each) !== undefined),
-    );
-    const found = store.view((view) => services.flatMap((each) => ofDirectories(view, each)));
-    if (!services.some(({ spec }) => writesLocalVolume(spec.task))) return { found };
+    const services = store.view((view) => (view.nodes.size < 2 ? [] : [...view.services.all()]));
+    const ofStacks = services.filter((each) => stackOf(each) !== undefined);
+    const found = store.view((view) => ofStacks.flatMap((each) => ofDirectories(view, each)));
+    if (!services.some(({ spec }) => localVolumesOf(spec.task).length > 0)) return { found };
     // Only the leader knows which volumes the nodes have.
     const { volumes } = await ask(context, SERVICES.Volumes.ListNamedVolumes, {});
     for (const { id, name, usedBy, split } of volumes) {
