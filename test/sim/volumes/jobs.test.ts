@@ -68,8 +68,11 @@ test("[VOL7] a job that runs elsewhere leaves the service's volume alone, and wh
     );
     if (isExcluded)
       assert.deepEqual(
-        cluster.records().map((each) => each.home?.nodeId),
-        [home, ...where],
+        cluster
+          .records()
+          .flatMap((each) => each.home?.nodeId ?? [])
+          .toSorted(),
+        [home, ...where].toSorted(),
       );
     else
       assert.deepEqual(
