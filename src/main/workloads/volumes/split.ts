@@ -13,7 +13,7 @@ import { handMadeOn, volumeLackedBy } from './holders.ts';
 import { machineOf } from './machines.ts';
 import { placedTasks, type ServiceMount, taskMounts } from './mounts.ts';
 import { placeOf, volumeRecords } from './stored.ts';
-import { nodesWithData, strayReaders } from './stray-readers.ts';
+import { strayReaders, type Strays } from './stray-readers.ts';
 import { gatherCommands } from '../../../shared/client/consequences/fixes.ts';
 
 /** The volume of one name on a host. */
@@ -152,20 +152,17 @@ const isAllowedOnAny = (view: View, task: TaskRow, places: readonly VolumePlace[
     .flatMap(({ nodeId }) => view.nodes.get(nodeId) ?? [])
     .some(constraintTest(task.shared().spec.placement?.constraints ?? []));
 
+const usersOf = (rows: readonly TaskRow[]): Set<string> =>
+  new Set(rows.map((row) => row.shared().serviceAnnotations.name).toSorted());
+
 /** @param unused the other separate volumes, which stay listed */
 function ofReaders(
   view: View,
-  volume: NamedVolume,
-  mounts: readonly ServiceMount[],
-  reports: ReadonlyMap<string, ReportedVolume>,
+  { name, record }: NamedVolume,
+  { sources, tasks, reports }: Strays,
   unused: readonly Part[],
 ): VolumeSplit | undefined {
-  const { name, record } = volume;
-  const sources = nodesWithData(view, volume, mounts, reports);
-  const tasks = strayReaders(view, volume, mounts, reports, sources);
   if (tasks.length === 0) return undefined;
-  const usersOf = (rows: readonly TaskRow[]): Set<string> =>
-    new Set(rows.map((row) => row.shared().serviceAnnotations.name).toSorted());
   const parts = [...Map.groupBy(tasks, ({ nodeId }) => nodeId)].flatMap(([nodeId, rows]) => {
     const [node, report] = [view.nodes.get(nodeId), reports.get(nodeId)];
     return node && report ? { node, report, users: usersOf(rows) } : [];
@@ -199,7 +196,9 @@ export function splitOf(
   const fixed = mounts.filter(({ name, mount }) => name === mount.source && !name.includes('{{'));
   const parts = partsOf(view, volume, fixed, reports);
   const hasUsers = parts.some(({ users }) => users.size > 0);
-  const ofStrays = hasUsers ? undefined : ofReaders(view, volume, fixed, reports, parts);
+  const ofStrays = hasUsers
+    ? undefined
+    : ofReaders(view, volume, strayReaders(view, volume, fixed, reports), parts);
   if (ofStrays !== undefined) return ofStrays;
   if (parts.length < (record?.home === undefined ? 2 : 1)) return undefined;
   const volumes = separateVolumes(parts);

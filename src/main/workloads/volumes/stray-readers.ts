@@ -5,7 +5,7 @@ import { isSticky } from '../../../shared/model/data/volumes.ts';
 import { constraintTest } from '../../../shared/model/placement/constraints.ts';
 import { declaringStackOf } from '../../../shared/stack/labels.ts';
 import type { Node, Service } from '../../../shared/wire/gen/objects.ts';
-import { TaskState, UpdateStatusUpdateState } from '../../../shared/wire/gen/types.ts';
+import { UpdateStatusUpdateState } from '../../../shared/wire/gen/types.ts';
 import { VolumeMode, VolumeRecordState } from '../../../shared/wire/gen/volume_records.ts';
 import type { NamedVolume, ReportedVolume } from '../../../shared/wire/gen/volumes.ts';
 import type { TaskRow, View } from '../../cluster/store/view.ts';
@@ -22,7 +22,7 @@ const isRollingOut = ({ updateStatus }: Service): boolean =>
   updateStatus?.state === UPDATING || updateStatus?.state === ROLLBACK_STARTED;
 
 /** The nodes whose data the readers should see: the home, or without a record those that have files. */
-export function nodesWithData(
+function nodesWithData(
   view: View,
   { record, writtenMode }: NamedVolume,
   mounts: readonly ServiceMount[],
@@ -44,13 +44,20 @@ export function nodesWithData(
   return hasData ? [home] : [];
 }
 
+export type Strays = {
+  readonly sources: readonly Node[];
+  readonly tasks: readonly TaskRow[];
+  readonly reports: Reports;
+};
+
 export function strayReaders(
   view: View,
-  { name, record }: NamedVolume,
+  volume: NamedVolume,
   mounts: readonly ServiceMount[],
   reports: Reports,
-  sources: readonly Node[],
-): readonly TaskRow[] {
+): Strays {
+  const { name, record } = volume;
+  const sources = nodesWithData(view, volume, mounts, reports);
   const readers = mounts
     .filter(({ mount, service }) => originOf(mount) === undefined && !isRollingOut(service))
     .map(({ service }) => service.spec)
@@ -58,15 +65,15 @@ export function strayReaders(
     .filter(({ task }) => sources.some(constraintTest(task.placement?.constraints ?? [])))
     .map(({ annotations }) => annotations.name);
   const homes = volumeRecords.find(view, name).flatMap(({ value }) => value.home?.nodeId ?? []);
-  return placedTasks(view, readers, name).filter((task) => {
+  const tasks = placedTasks(view, readers, name).filter((task) => {
     const report = reports.get(task.nodeId);
     const isNamesake = record === undefined ? report?.size?.bytes === 0 : report !== undefined;
     return (
       isNamesake &&
-      task.state === TaskState.RUNNING &&
       isUp(view.nodes.get(task.nodeId)) &&
       taskMounts(view, task, name).every(({ readonly }) => readonly) &&
       !homes.some((id) => isSameMachine(view, id, task.nodeId))
     );
   });
+  return { sources, tasks, reports };
 }
