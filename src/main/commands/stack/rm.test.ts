@@ -23,7 +23,7 @@ import { imageRecords, IMAGES } from '../../workloads/images/stored.ts';
 import { backupStates } from '../../workloads/volumes/backup-state.ts';
 import { volumeDeclarations } from '../../workloads/volumes/declarations.ts';
 import { bindRecords, serviceMountsRecords } from '../../workloads/volumes/node-data/stored.ts';
-import { updatePolicy, volumeRecords } from '../../workloads/volumes/stored.ts';
+import { updatePolicy, volumeDiscards, volumeRecords } from '../../workloads/volumes/stored.ts';
 import { ready, run, useCluster } from '../testing/typed.ts';
 
 useCluster();
@@ -334,6 +334,14 @@ test('[VAPI75] the mount, and not the name, makes a volume a sent directory', as
   await lab.deploy({});
   await lab.rm('--volumes', '--yes', 'shop');
   assert.deepEqual(lab.onDisk(), ['shop_dir-uploads']);
+});
+
+test('[VAPI72] the mirror of a running copy is deleted, although its node has not reported it', async (t) => {
+  const lab = await openLab(t);
+  await lab.volume('shop_data', 'shop', { copyRun: {} });
+  await lab.volumes.Remove({ id: 'shop_data' });
+  const orders = lab.store.view((view) => volumeDiscards.all(view));
+  assert.partialDeepStrictEqual(orders, [{ value: { nodeId: M1.nodeId, directory: 'mirror' } }]);
 });
 
 test('[VAPI75] a restored volume is not taken for a sent directory', async (t) => {
