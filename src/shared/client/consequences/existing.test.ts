@@ -59,16 +59,18 @@ test('[CHG1] replicas that do not share an existing volume are warned of', () =>
   assert.match(check({ specs: [app(false, [], 3n)] }), /^no replica of service app stays/);
 });
 
-test('[CHG36] a new volume warns if a node that is down could have it', () => {
-  const textsOf = (spec: ServiceSpec, holders: string[] = []): string[] => {
-    const facts: Facts = {
-      ...specFacts([]),
-      nodes: () => NODES,
-      keysOfVolume: () => holders,
-      unreportedNodes: () => [NODES[0]!],
-    };
-    return consequences(facts, PlannedChange.create({ specs: [spec] })).map(({ text }) => text);
+/** Node `a` is down, and has not reported. */
+function textsOf(spec: ServiceSpec, holders: string[] = []): string[] {
+  const facts: Facts = {
+    ...specFacts([]),
+    nodes: () => NODES,
+    keysOfVolume: () => holders,
+    unreportedNodes: () => [NODES[0]!],
   };
+  return consequences(facts, PlannedChange.create({ specs: [spec] })).map(({ text }) => text);
+}
+
+test('[CHG36] a new volume warns if a node that is down could have it', () => {
   assert.match(textsOf(app(false)).join(), /empty volume data\. If .* down \(a\)/);
   assert.deepEqual(textsOf(app(false), ['data']), []);
   assert.deepEqual(textsOf(app(false, AWAY)), []);
