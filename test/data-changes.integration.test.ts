@@ -203,8 +203,15 @@ const CHANGES: Readonly<Record<string, Change>> = {
   'a rollback': {
     ...verb('rollback'),
     ...DISCARDS,
+    earlier: () => [{}, { environment: ['A=1'] }],
+    query: '&rollback=previous',
+  },
+  'a rollback over an upgrade': {
+    ...verb('rollback'),
     earlier: () => [{}, { image: 'db:2' }],
     query: '&rollback=previous',
+    outcomes: 'warned warned warned warned warned',
+    says: /returns to its earlier image db:1|discards/,
   },
   'a restart': { ...verb('restart'), ...SAFE, query: '' },
   'a restart with start-first': {
@@ -389,7 +396,7 @@ describe('each mount through each client', () => {
 
   test('[ANON6] only a few changes warn about an anonymous volume that is kept', async () => {
     await using api = await serveDockerApi(socket.path);
-    const says = /stays on (its node|their nodes)|at the same time/;
+    const says = /stays on (its node|their nodes)|at the same time|earlier image/;
     const warned: string[] = [];
     for (const [title, change] of Object.entries(CHANGES)) {
       const cell = await prepare(api, change, MOUNTS['anonymous'] ?? assert.fail(), {
@@ -403,6 +410,7 @@ describe('each mount through each client', () => {
       'an update after start-first',
       'another source',
       'a removed mount',
+      'a rollback over an upgrade',
       'a restart with start-first',
       'scaling down on shared data',
       'scaling down on split data',
