@@ -1,6 +1,7 @@
 /** Servers that were off until their certificates had expired. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { shellQuote } from '../../src/shared/kit/shell-quote.ts';
 import { APPLY, bootServers, writeClusterFile } from '../support/cluster-file-lab.ts';
 import { FAKE_CLOCK, whyNoFakeClock } from '../support/fake-clock.ts';
 import { whyNoLaptop } from '../support/laptop.ts';
@@ -36,13 +37,15 @@ test('an expired worker', { skip: whyNoLaptop() ?? whyNoFakeClock() }, async (t)
   let day = 0;
   async function switchOffFor100Days(): Promise<void> {
     day += 100;
-    const environment = [...FAKE_CLOCK, `FAKETIME=+${day}d`].join(' ');
+    const variables = [...FAKE_CLOCK, `FAKETIME=+${day}d`];
+    const [environment, quoted] = [variables.join(' '), variables.map(shellQuote).join(' ')];
     await lab.onAll('systemctl stop "skein-*"; docker ps -q | xargs -r docker kill');
     for (const [name, role] of Object.entries({ one: 'manager', two: 'worker' })) {
       const script = `mkdir -p /etc/systemd/system/$1.service.d
         printf '[Service]\\nEnvironment=%s\\n' "$2" >/etc/systemd/system/$1.service.d/clock.conf
+        printf '#!/bin/sh\\nexec env %s /usr/bin/date "$@"\\n' "$3" >/usr/local/bin/date; chmod +x /usr/local/bin/date
         systemctl daemon-reload; systemctl start --no-block $1`;
-      await lab.host(name).sh(script, `skein-${role}`, environment);
+      await lab.host(name).sh(script, `skein-${role}`, environment, quoted);
     }
     await until('the manager is back, and the worker is down', WAIT_MS, async () => {
       const nodes = (await lab.nodes()).map(({ hostname, status }) => `${hostname} ${status}`);
