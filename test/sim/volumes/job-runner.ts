@@ -44,6 +44,8 @@ type Running = {
 };
 
 export type Directory = {
+  /** A restore has filled it, and has not put it in place. */
+  readonly isDownload?: boolean;
   readonly data: string;
   readonly sealed?: VolumeJobStatus;
   /** Of a standby copy. */
@@ -397,6 +399,7 @@ export class JobRunner {
             data: payload[at] ?? TORN,
             sealed: running.status,
             capturedAt,
+            isDownload: job.work?.case === 'restore',
             stamp: this.isOld ? undefined : stamp,
           }
         : { data: TORN };

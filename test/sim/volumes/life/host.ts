@@ -35,6 +35,8 @@ export type Place = {
   readonly directory: string;
   readonly data: string;
   readonly isStandbyCopy: boolean;
+  /** Of a restore that has not finished. */
+  readonly isDownload?: boolean;
 };
 
 const hasImageVolume = (task: Task): boolean => imageOf(task).startsWith('with-volume');
@@ -93,9 +95,17 @@ export class Host {
     const volumes = Array.from(this.engine.volumes, ([name, data]) => {
       return { host: this, name, directory: '', data, isStandbyCopy: false };
     });
-    const directories = Array.from(this.runner.directories, ([key, { data, capturedAt }]) => {
+    const directories = Array.from(this.runner.directories, ([key, content]) => {
+      const { data, capturedAt, isDownload = false } = content;
       const [name = '', directory = ''] = key.split('.skein-');
-      return { host: this, name, directory, data, isStandbyCopy: capturedAt !== undefined };
+      return {
+        host: this,
+        name,
+        directory,
+        data,
+        isStandbyCopy: capturedAt !== undefined,
+        isDownload,
+      };
     });
     return [...volumes, ...directories];
   }

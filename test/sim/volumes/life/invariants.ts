@@ -146,11 +146,12 @@ export class Invariants {
 
   /** The second invariant. */
   checkDisks(): void {
-    const { writes, count } = this.#around;
+    const { writes, backups, count } = this.#around;
     this.#closeStatements();
     const [before, now] = [this.#places, this.places];
     this.#places = now;
-    const isKept = ({ data }: Place): boolean => {
+    const isKept = ({ data, isDownload }: Place): boolean => {
+      if (isDownload && backups().includes(data)) return true;
       const last = writes.lastIn(data);
       return (
         !last || now.some((each) => each.data === data || writes.lastIn(each.data)?.parent === last)
