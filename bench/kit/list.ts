@@ -17,6 +17,7 @@ export const BENCHES: Readonly<Record<string, () => Promise<{ readonly bench: Be
   plot: () => import('../plot.ts'),
   cluster: () => import('../cluster.ts'),
   million: () => import('../million.ts'),
+  growth: () => import('../growth.ts'),
   sessions: () => import('../sessions.ts'),
   compare: () => import('../compare.ts'),
   regress: () => import('../regress.ts'),

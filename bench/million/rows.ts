@@ -8,6 +8,7 @@ import { deployStack, tasksOf } from '../deploy/stacks.ts';
 import { untilAtRest } from '../support/process-stat.ts';
 import type { SkeinManager } from '../support/skein-manager.ts';
 import type { ServiceShape } from '../support/specs.ts';
+import { sentBytes } from '../tasks/figures.ts';
 import { measure, poll, TIMEOUT_MS } from '../tasks/measure.ts';
 import { createAll, untilStarted } from '../tasks/shapes.ts';
 import type { Side } from '../tasks/sides.ts';
@@ -32,6 +33,7 @@ export type Figure = readonly [work: string, metric: string, unit: string, value
 const DEPLOYED_SERVICES = 10;
 const SERVICES_PER_NETWORK = 5;
 const DEFAULT_HEARTBEAT_MS = 5000;
+const FIRST_PORT = 10_000;
 /** Beyond the networks that every cluster of the benchmarks has. */
 const FIRST_SUBNET = 0x0a_90_00_00;
 
@@ -60,12 +62,16 @@ async function timed(
 const servicesOf = ({ services, replicas }: Size): ServiceShape[] =>
   Array.from({ length: services }, (_, i) => ({ name: `web${i}`, replicas }));
 
-async function create(cluster: Cluster, services = servicesOf(cluster.size)): Promise<Figure[]> {
+export async function create(
+  cluster: Cluster,
+  services = servicesOf(cluster.size),
+): Promise<Figure[]> {
   const tasks = cluster.size.services * cluster.size.replicas;
-  const expected = { running: tasks, isEven: true, hasManyNetworks: true };
+  const hasManyNetworks = services.every(({ stack }) => stack?.port === undefined);
+  const expected = { running: tasks, isEven: true, hasManyNetworks };
   const shape = 'creation';
   cluster.begin(shape);
-  const { wallMs, cpuMs, peakBytes } = await measure(
+  const { wallMs, cpuMs, peakBytes, traffic } = await measure(
     cluster,
     { shape, tasks, expected },
     async () => {
@@ -79,6 +85,7 @@ async function create(cluster: Cluster, services = servicesOf(cluster.size)): Pr
     [shape, 'CPU', 's', cpuMs / 1000],
     [shape, 'peak memory', 'MiB', peakBytes / 2 ** 20],
     [shape, 'private memory afterwards', 'MiB', anonymous / 2 ** 20],
+    [shape, 'sent to workers', 'MB', sentBytes({ traffic }) / 1e6],
   ];
 }
 
@@ -189,6 +196,16 @@ async function networks(cluster: Cluster): Promise<Figure[]> {
     services.push({ ...service, stack: { networkId } });
   }
   return await create(cluster, services);
+}
+
+/** All services share one network, and each publishes a port. */
+export function createOnOneNetwork(cluster: Cluster): Promise<Figure[]> {
+  const { networkId, size } = cluster;
+  assert(networkId !== undefined, 'the cluster has no network');
+  const services = servicesOf(size).map((service, i) => {
+    return { ...service, stack: { networkId, port: FIRST_PORT + i } };
+  });
+  return create(cluster, services);
 }
 
 async function failover(cluster: Cluster): Promise<Figure[]> {

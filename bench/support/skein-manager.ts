@@ -34,6 +34,8 @@ export type SkeinOptions = {
   readonly undo: Undo;
   /** Another checkout, with its packages installed, whose manager runs instead of this one's. */
   readonly checkout?: string | undefined;
+  /** Runs placement and the allocator on the main thread. */
+  readonly isInline?: boolean;
   /** The leader of the cluster to join. Default: a new cluster. */
   readonly joins?: SkeinManager;
   readonly flags?: readonly string[];
@@ -50,6 +52,9 @@ export type SkeinOptions = {
 const socketOf = ({ directory }: SkeinOptions): string => join(directory, 'control.sock');
 const scriptOf = ({ checkout = CHECKOUT }: SkeinOptions): string =>
   resolvePath(checkout, 'bin/skein.ts');
+
+const preload = (name: string): string =>
+  `--import=${pathToFileURL(join(import.meta.dirname, name)).href}`;
 
 export class SkeinManager implements Subject {
   readonly name = 'skein';
@@ -83,7 +88,8 @@ export class SkeinManager implements Subject {
       ...prefix,
       process.execPath,
       ...profiling,
-      `--import=${pathToFileURL(join(CHECKOUT, 'bench/support/probe.ts')).href}`,
+      ...(options.isInline ? [preload('inline-cores.ts')] : []),
+      preload('probe.ts'),
       script,
       'manager',
       `--state-dir=${join(directory, 'state')}`,

@@ -48,6 +48,8 @@ export type Plan = {
   /** The managers beside Skein's. */
   readonly docker: boolean;
   readonly floor: boolean;
+  /** Adds the side `inline`: Skein's manager with placement and the allocator on its main thread. */
+  readonly inline?: boolean | undefined;
   /** A commit whose manager runs as the side `base`. */
   readonly base?: string | undefined;
   /** Adds the figures from inside Skein's manager, which cost its main thread some 3 %. */
@@ -94,6 +96,7 @@ const OPTIONS = {
   replicas: text,
   creates: text,
   docker: flag,
+  inline: flag,
   base: text,
   detail: flag,
   profile: text,
@@ -142,6 +145,7 @@ export function planOf(args: readonly string[], defaults: Plan): Plan {
     replicas: number('replicas'),
     creates: number('creates'),
     docker,
+    inline: flags.inline,
     base: flags.base,
     detail: detail || flags.profile !== undefined,
     profile: flags.profile,

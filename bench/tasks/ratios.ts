@@ -28,6 +28,7 @@ export const PAIRS: readonly (readonly [
 ])[] = [
   ['docker', 'skein', ['wall', 'cpu']],
   ['skein', 'base', ['wall', 'cpu', 'main', 'sent']],
+  ['skein', 'inline', ['wall', 'cpu', 'main']],
   ['skein', 'floor', ['wall']],
   ['tenfold', 'this', ['cpu', 'main', 'sent']],
 ];

@@ -67,11 +67,12 @@ async function sideOf(name: string, managers: Managers, plan: Plan, { stack }: C
 export async function skeinSide(
   plan: Plan,
   cleanup: Cleanup,
-  options: Partial<Pick<SkeinOptions, 'checkout' | 'host' | 'prefix'>>,
+  options: Partial<Pick<SkeinOptions, 'checkout' | 'host' | 'prefix' | 'isInline'>>,
 ): Promise<Side> {
   const { undo, stack } = cleanup;
-  const isBase = options.checkout !== undefined;
-  const profile = isBase ? undefined : plan.profile;
+  const own = options.isInline ? 'inline' : 'skein';
+  const name = options.checkout === undefined ? own : 'base';
+  const profile = name === 'skein' ? plan.profile : undefined;
   if (profile !== undefined) mkdirSync(profile, { recursive: true });
   const slowMs = plan.workers >= MANY_WORKERS.from ? MANY_WORKERS.heartbeatMs : undefined;
   const common = { host: '127.0.0.1', port: 0, undo, watchTurns: plan.detail, ...options };
@@ -90,7 +91,7 @@ export async function skeinSide(
     stack.defer(() => follower.stop('SIGKILL'));
     followers.push(follower);
   }
-  return sideOf(isBase ? 'base' : 'skein', [manager, ...followers], plan, cleanup);
+  return sideOf(name, [manager, ...followers], plan, cleanup);
 }
 
 export function baseOf({ base }: Pick<Plan, 'base'>, undo: Undo): Base | undefined {
@@ -130,6 +131,7 @@ export async function openSides(session: Session, plan: Plan, cleanup: Cleanup):
     session.note(`base is ${base.name}`);
     sides.push(await skeinSide(plan, cleanup, { ...placeIn(lab), checkout: base.checkout }));
   }
+  if (plan.inline) sides.push(await skeinSide(plan, cleanup, { ...placeIn(lab), isInline: true }));
   if (lab !== undefined) sides.push(await dockerSide(session, plan, cleanup, lab));
   if (plan.floor && !plan.network && plan.like === 'docker' && plan.shapes.join() === 'one') {
     const floor = await FloorManager.start(lab?.address ?? '127.0.0.1', undo);

@@ -1,0 +1,74 @@
+/**
+ * Plots the time of a creation from 10,000 tasks to a million, without a network and on one large network.
+ *
+ *     npm run bench -- growth docs/reference/growth.svg --full
+ */
+import assert from 'node:assert/strict';
+import { mkdirSync, writeFileSync } from 'node:fs';
+import { dirname } from 'node:path';
+import type { Bench, Session } from './kit/bench.ts';
+import { type Line, linePlot } from './kit/line-plot.ts';
+import { create, createOnOneNetwork, type Row } from './million/rows.ts';
+import { announce, runRow } from './million/run.ts';
+
+type Counts = readonly number[];
+
+/** Each size has the shape of the million: 200 tasks for each worker. */
+const WORKERS_PER_SERVICE = 5;
+
+function seriesOf(session: Session): ReadonlyMap<string, readonly Row[]> {
+  const replicas = session.size === 'tiny' ? 10 : 1000;
+  // The counts of services. One network's messages grow with its tasks times its nodes, so it ends earlier.
+  const { plain, networked } = session.pick<{ plain: Counts; networked: Counts }>({
+    tiny: { plain: [1, 2], networked: [1] },
+    short: { plain: [10, 30, 100], networked: [10, 30] },
+    full: { plain: [10, 30, 100, 300, 1000], networked: [10, 30, 100] },
+  });
+  const rowsOf = (counts: Counts, row: Pick<Row, 'run' | 'hasNetworks'>): Row[] =>
+    counts.map((services) => {
+      const size = { services, replicas, workers: services * WORKERS_PER_SERVICE };
+      return { ...row, size, managers: 1 };
+    });
+  return new Map([
+    ['Without a network', rowsOf(plain, { run: create })],
+    ['One network, with ports', rowsOf(networked, { run: createOnOneNetwork, hasNetworks: true })],
+  ]);
+}
+
+async function pointOf(session: Session, label: string, row: Row): Promise<Line['points'][number]> {
+  const tasks = row.size.services * row.size.replicas;
+  const scenario = `${label}: ${tasks} tasks on ${row.size.workers} workers`;
+  const figures = await runRow(session, row, undefined);
+  for (const [, metric, unit, value] of figures)
+    session.record({ scenario, side: 'skein', metric, unit, better: 'less' }, [value]);
+  const seconds = figures.find(([, metric]) => metric === 'time')?.[3];
+  assert(seconds !== undefined, 'the creation was not timed');
+  return { x: tasks, y: seconds * 1000 };
+}
+
+async function run(session: Session): Promise<void> {
+  const [file = 'bench-results/growth.svg'] = session.args;
+  const series = seriesOf(session);
+  announce(session, [...series.values()].flat(), 1);
+  const lines: Line[] = [];
+  for (const [label, rows] of series) {
+    const points = [];
+    for (const row of rows) points.push(await pointOf(session, label, row));
+    lines.push({ label, points });
+  }
+  const svg = linePlot({
+    title: 'Time until all tasks are RUNNING, on a manager that has just started',
+    xLabel: 'Tasks, 200 on each simulated worker (single runs; both axes are logarithmic)',
+    yText: (ms) => `${Number((ms / 1000).toPrecision(2))} s`,
+    lines,
+  });
+  mkdirSync(dirname(file), { recursive: true });
+  writeFileSync(file, svg);
+  session.note(`wrote ${file}`);
+}
+
+export const bench: Bench = {
+  about: 'a plot of the creation from 10,000 tasks on, with and without one large network [FILE]',
+  onRequest: true,
+  run,
+};
