@@ -14,4 +14,4 @@ dns_providers:
   example.com: { type: cloudflare, token: { file: token.txt } }
 alerts:
   team: { type: slack, url: { file: slack-url.txt } }
-  monitor: { heartbeat: 1m, url: { file: monitor-url.txt } }
+  monitor: { type: monitor, url: { file: monitor-url.txt } }

@@ -216,6 +216,7 @@ async function addSettings(a: StoredHost, undo: Undo): Promise<string> {
     skein cert add own --cert own.pem --key own.key
     echo password | skein registry login registry.example.com -u ana --password-stdin
     echo http://127.0.0.1:9/hook | skein alert add team --url-file - --after 1s --only node-down
+    echo http://127.0.0.1:9/ping | skein alert add monitor --url-file - --type monitor
     skein console --print
     skein token create brief --role viewer --expires 1s -q
     tar -cf - payload | docker -H unix://${a.engine.socketPath} import - note:1
@@ -305,7 +306,7 @@ async function addVolumes(a: StoredHost, b: StoredHost): Promise<void> {
   await a.until(`skein volume ls --all | grep -i 'shop_data.*standby'`);
   await a.until(`test "$(skein cert ls | grep -c valid)" = 3`);
   assert.equal((await b.daemon.stop()).code, 0);
-  await a.until(`skein alert ls --format json | grep '"failingSince":"'`);
+  await a.until(`skein alert ls --format json | grep team | grep '"failingSince":"'`);
   await a.sh('skein alert mute team --for 2d');
   // The order to delete this stays stored while the node is down.
   await a.sh(

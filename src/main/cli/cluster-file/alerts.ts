@@ -3,7 +3,11 @@ import assert from 'node:assert/strict';
 import { skeinCommand } from '../../../shared/client/diagnosis/diagnosis.ts';
 import { requireFeature } from '../../../shared/client/features.ts';
 import { listAlerts, removeAlert } from '../../../shared/client/monitoring/alerts.ts';
-import { ALERT_TYPES } from '../../../shared/model/monitoring/alerts.ts';
+import {
+  ALERT_TYPES,
+  alertFeature,
+  MONITOR_HEARTBEAT_MS,
+} from '../../../shared/model/monitoring/alerts.ts';
 import { durationMs, durationText } from '../../../shared/model/time.ts';
 import { Code, unless } from '../../../shared/rpc/errors.ts';
 import { durationOf } from '../../../shared/spec/syntax/quantities.ts';
@@ -27,7 +31,11 @@ const fieldsOf = ({ type, after, only, heartbeat }: Alert | AddAlertRequest): Fi
   type,
   after: after === undefined || durationMs(after) === AFTER_DEFAULT_MS ? '' : durationText(after),
   only: sortedSet(only),
-  heartbeat: heartbeat === undefined ? '' : durationText(heartbeat),
+  heartbeat:
+    heartbeat === undefined ||
+    (type === 'monitor' && durationMs(heartbeat) === MONITOR_HEARTBEAT_MS)
+      ? ''
+      : durationText(heartbeat),
 });
 
 export const alerts = namedObjects({
@@ -68,7 +76,9 @@ export const alerts = namedObjects({
       ...asFlags({ ...fields, url_file: fileArgument(secret) }),
     );
     const removal = skeinCommand('alert', 'rm', name);
-    const isSigned = stored !== undefined && [stored.type, type].includes('json');
+    // A monitor checks no signature, so it needs no key.
+    const isSigned =
+      stored !== undefined && type !== 'monitor' && [stored.type, type].includes('json');
     const hasOldManager = stored?.hasSameUrl === undefined;
     const keepsKey = isSigned && stored.type === type && !hasOldManager;
     return {
@@ -88,7 +98,7 @@ export const alerts = namedObjects({
           : undefined,
       danger: stored && 'the alert is replaced, which ends a mute and sends open problems again',
       run: async ({ cluster, err }) => {
-        await requireFeature(cluster, 'alerts', 'managers');
+        await requireFeature(cluster, alertFeature(type), 'managers');
         const add = () => cluster.alerts.AddAlert(request);
         const remove = () => removeAlert(cluster, name);
         if (stored === undefined) await add();

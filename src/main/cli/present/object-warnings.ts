@@ -19,11 +19,12 @@ export const chainWarning = (chainPem: string): string =>
     : '';
 
 export function heartbeatWarning(type: string, heartbeatMs: number | undefined): string {
-  if (heartbeatMs === undefined || heartbeatMs >= HOUR_MS || type === 'json') return '';
-  return (
-    `warning: this heartbeat posts ${Math.round((24 * HOUR_MS) / heartbeatMs)} messages a day to ${type}. ` +
-    'They can bury real alerts, or use up a quota and block them; send heartbeats to a monitor instead\n'
-  );
+  if (heartbeatMs === undefined || type === 'monitor') return '';
+  const harm =
+    type === 'json' || heartbeatMs >= HOUR_MS
+      ? 'this alert posts its problems to the same URL as its heartbeats. A monitor such as healthchecks.io counts each as a success, and reports a recovery during an outage'
+      : `this heartbeat posts ${Math.round((24 * HOUR_MS) / heartbeatMs)} messages a day to ${type}. They can bury real alerts, or use up a quota and block them`;
+  return `warning: ${harm}; for heartbeats alone, use the type monitor\n`;
 }
 
 export function targetWarnings({ target, warning, localTo }: CreateBackupTargetResponse): string {

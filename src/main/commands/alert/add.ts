@@ -34,6 +34,7 @@ export class AlertAddCommand extends ClientCommand {
   static override examples = [
     '<%= config.bin %> <%= command.id %> team --type slack --url-file slack-url.txt',
     '<%= config.bin %> <%= command.id %> pager --url-file - --after 5m --only node-down,quorum',
+    '<%= config.bin %> <%= command.id %> monitor --type monitor --url-file monitor-url.txt',
   ];
 
   static override args = { name: argument('Name of the alert, shown in its messages') };
@@ -43,7 +44,8 @@ export class AlertAddCommand extends ClientCommand {
       required: true,
     }),
     type: Flags.option({
-      description: 'Type of the webhook, which decides the form of the messages (default: json)',
+      description:
+        'Type of the webhook, which decides the form of the messages. A monitor gets only heartbeats (default: json)',
       options: ALERT_TYPES,
     })(),
     after: Flags.string({
@@ -56,7 +58,8 @@ export class AlertAddCommand extends ClientCommand {
       delimiter: ',',
     }),
     heartbeat: Flags.string({
-      description: 'Also call the URL at this interval while there is no problem, e.g. 1m',
+      description:
+        'Call the URL at this interval while there is no problem (default: 1m for a monitor, otherwise never)',
     }),
     format: Flags.string({
       description: 'Output format: text or json. The other values are the same as --type',

@@ -8,7 +8,8 @@ import { textOrJsonFlag } from '../../cli/present/alerts.ts';
 export class AlertTestCommand extends ClientCommand {
   static override summary = "Send a test message to an alert's webhook";
   static override description =
-    'The leader sends the message, also if the alert is muted. Exits with 1 if it is not delivered.';
+    'The leader sends the message, also if the alert is muted. Exits with 1 if it is not delivered. ' +
+    'A monitor gets a heartbeat instead, unless a problem is open.';
 
   static override args = { name: argument('Name of the alert') };
   static override flags = { format: textOrJsonFlag };

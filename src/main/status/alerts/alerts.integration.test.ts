@@ -131,7 +131,7 @@ async function showsFailures(site: Site): Promise<void> {
   webhook.respond = (response) => void response.writeHead(500).end(PRIVATE);
   const file = await site.urlFile(`${TEAM}/broken`);
   await site.skein('alert:add', `broken --url-file ${file} --format slack --heartbeat 1h`);
-  assert.equal(site.stderr, '');
+  assert.match(site.stderr, /posts its problems to the same URL as its heartbeats/);
   await site.skein(
     'alert:add',
     `often --url-file ${await site.urlFile('/often')} --type ntfy --heartbeat 1m`,
@@ -156,12 +156,24 @@ async function showsFailures(site: Site): Promise<void> {
   assert.equal(await site.skein('alert:rm', 'broken'), 'broken\n');
 }
 
-async function survivesElection(site: Site): Promise<void> {
-  const { webhook, cluster, nodes } = site;
-  // The first leader never learns that its message to this alert has arrived.
-  const url = webhook.url('/slow');
-  await addAlert(cluster, { name: 'slow', url, afterMs: 0, only: ['unplaced'] });
-  webhook.respond = (response, { path }) => void (path === '/slow' || response.end());
+async function pingsMonitor(site: Site): Promise<void> {
+  const { webhook, cluster } = site;
+  const flags = `--url-file ${await site.urlFile('/ping')} --type monitor --after 0s --only unplaced`;
+  const added = JSON.parse(await site.skein('alert:add', `monitor ${flags} --format json`));
+  assert.deepEqual([added.heartbeat, added.signingKey, site.stderr], ['1m', null, '']);
+  await site.skein('alert:test', 'monitor');
+  const serviceId = await createUnplaced(cluster);
+  await site.settled('monitor', 1);
+  await assert.rejects(site.skein('alert:test', 'monitor'), /would count the test as a recovery/);
+  await cluster.control.RemoveService({ serviceId });
+  await removeAlert(cluster, 'monitor');
+  const types = webhook.received
+    .filter(({ path }) => path === '/ping')
+    .map(({ body }) => JSON.parse(body).type);
+  assert.deepEqual(new Set(types), new Set(['heartbeat']));
+}
+
+async function createUnplaced(cluster: Client): Promise<string> {
   const task = { container: { image: 'busybox' }, placement: { constraints: ['node.id==none'] } };
   const { service } = await cluster.control.CreateService({
     spec: {
@@ -170,12 +182,22 @@ async function survivesElection(site: Site): Promise<void> {
       task: { placement: task.placement, runtime: { case: 'container', value: task.container } },
     },
   });
+  return service?.id ?? '';
+}
+
+async function survivesElection(site: Site): Promise<void> {
+  const { webhook, cluster, nodes } = site;
+  // The first leader never learns that its message to this alert has arrived.
+  const url = webhook.url('/slow');
+  await addAlert(cluster, { name: 'slow', url, afterMs: 0, only: ['unplaced'] });
+  webhook.respond = (response, { path }) => void (path === '/slow' || response.end());
+  const serviceId = await createUnplaced(cluster);
   await site.settled('team', 1);
   await until('the slow alert is sent', TIMEOUT_MS, () => site.changes('/slow').length > 0);
   webhook.respond = (response) => void response.end();
   await nodes.stop('a');
   await site.settled('slow', 1);
-  await cluster.control.RemoveService({ serviceId: service?.id ?? '' });
+  await cluster.control.RemoveService({ serviceId });
   // A new leader holds recoveries back for a while.
   site.aheadMs += 120_000;
   await site.settled('team', 0);
@@ -220,5 +242,6 @@ test('alerts, with three managers', async (t) => {
   await t.test('[ALR4] one alert and one recovery across a leader change', () =>
     survivesElection(site),
   );
+  await t.test('[ALR94] a monitor gets only heartbeats', () => pingsMonitor(site));
   await t.test('[ALR8] a manager without a leader reports it', () => reportsQuorum(site));
 });

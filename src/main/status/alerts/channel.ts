@@ -3,7 +3,7 @@ import { hostMs } from '../../../shared/kit/env.ts';
 import type { AlertMessage, AlertState } from '../../../shared/wire/gen/alerts.ts';
 import type { AlertsContext, Send } from './context.ts';
 import { type Action, type Input, Planner, type Timing } from './core/planner.ts';
-import { delivered, dropped, failed, queued } from './core/state.ts';
+import { delivered, dropped, failed, queued, recorded } from './core/state.ts';
 import type { AlertEntry, StateChange } from '../alert-records/stored.ts';
 
 /** A message whose delivery cannot be recorded is repeated, but not more often than this. */
@@ -61,9 +61,14 @@ export class Channel {
 
   async #deliver(entry: AlertEntry, message: AlertMessage): Promise<void> {
     const { env, log, send, read, write, signal } = this.#options;
+    const isHeartbeat = message.type === 'heartbeat';
+    // A monitor counts every request as a success, so a problem only stops its heartbeats.
+    if (entry.alert.type === 'monitor' && !isHeartbeat) {
+      await write((state) => recorded(state, message, env.nowMs()));
+      return;
+    }
     const reason = await send(entry, message, signal);
     const fields = { alert: entry.alert.name, id: message.id, type: message.type };
-    const isHeartbeat = message.type === 'heartbeat';
     if (reason === undefined) {
       if (!isHeartbeat) log.info(fields, 'delivered an alert message');
       await write((state) => delivered(state, message, env.nowMs()));

@@ -1,5 +1,5 @@
 /** Alerts: webhooks that receive the cluster's problems. */
-import type { AlertType } from '../../model/monitoring/alerts.ts';
+import { alertFeature, type AlertType } from '../../model/monitoring/alerts.ts';
 import { durationOf } from '../../model/time.ts';
 import { Code, hasCode } from '../../rpc/errors.ts';
 import type { AddAlertResponse, Alert, AlertStatus } from '../../wire/gen/alerts.ts';
@@ -15,7 +15,7 @@ export type AlertOptions = {
   readonly afterMs?: number | undefined;
   /** The problem codes to send. Default: all. */
   readonly only?: readonly string[] | undefined;
-  /** The interval of the messages that are sent while there is no problem. Default: none are sent. */
+  /** The interval of the messages that are sent while there is no problem. Default: none, or 1 minute for a `monitor`. */
   readonly heartbeatMs?: number | undefined;
 };
 
@@ -34,7 +34,7 @@ export async function addAlert(
   cluster: Cluster,
   { afterMs, heartbeatMs, ...settings }: AlertOptions,
 ): Promise<AddAlertResponse> {
-  await requireFeature(cluster, 'alerts', 'managers');
+  await requireFeature(cluster, alertFeature(settings.type), 'managers');
   return await cluster.alerts.AddAlert({
     ...settings,
     after: afterMs === undefined ? undefined : durationOf(afterMs),

@@ -2,12 +2,19 @@
 import type { Alert } from '../../wire/gen/alerts.ts';
 import { millisOf } from '../time.ts';
 
-export const ALERT_TYPES = ['json', 'slack', 'discord', 'ntfy'] as const;
+export const ALERT_TYPES = ['json', 'slack', 'discord', 'ntfy', 'monitor'] as const;
 
 export type AlertType = (typeof ALERT_TYPES)[number];
 
 export const isAlertType = (text: string): text is AlertType =>
   ALERT_TYPES.some((type) => type === text);
+
+/** A monitor gets only heartbeats, by default at this interval. */
+export const MONITOR_HEARTBEAT_MS = 60_000;
+
+/** The feature that every manager needs for an alert of this type. */
+export const alertFeature = (type: string | undefined): 'alerts' | 'monitor-alerts' =>
+  type === 'monitor' ? 'monitor-alerts' : 'alerts';
 
 export const ALERT_URL_LENGTH_MAX = 2048;
 

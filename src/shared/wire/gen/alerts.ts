@@ -204,10 +204,12 @@ export type AlertItem = {
   readonly addresses: readonly string[];
   readonly causedBy: string;
   readonly next: string;
+  readonly named: readonly number[];
+  readonly dependentAddresses: readonly string[];
 };
 
 const KNOWN_AlertItem: ReadonlySet<number> = new Set([
-  1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14,
+  1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16,
 ]);
 export const AlertItem: Codec<AlertItem> = {
   name: 'skein.v1.AlertItem',
@@ -227,11 +229,21 @@ export const AlertItem: Codec<AlertItem> = {
       addresses: [...(init.addresses ?? [])],
       causedBy: init.causedBy ?? '',
       next: init.next ?? '',
+      named: [...(init.named ?? [])],
+      dependentAddresses: [...(init.dependentAddresses ?? [])],
     };
   },
   encode: (message) => encodeWith(AlertItem.write, message),
   decode: (bytes) => decodeWith('skein.v1.AlertItem', AlertItem.read, bytes),
   write(w: Writer, m: AlertItem): void {
+    for (let i = m.dependentAddresses.length - 1; i >= 0; i -= 1) {
+      w.string(m.dependentAddresses[i]!);
+      w.varint(130);
+    }
+    for (let i = m.named.length - 1; i >= 0; i -= 1) {
+      w.varint(m.named[i]!);
+      w.varint(120);
+    }
     if (m.next !== '') {
       w.string(m.next);
       w.varint(114);
@@ -290,6 +302,7 @@ export const AlertItem: Codec<AlertItem> = {
     }
   },
   read(r: Reader, end: number): AlertItem {
+    let inner = 0;
     let _key: string = '';
     let _code: string = '';
     let _kind: string = '';
@@ -304,6 +317,8 @@ export const AlertItem: Codec<AlertItem> = {
     const _addresses: string[] = [];
     let _causedBy: string = '';
     let _next: string = '';
+    const _named: number[] = [];
+    const _dependentAddresses: string[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -349,6 +364,17 @@ export const AlertItem: Codec<AlertItem> = {
         case 114:
           _next = r.string();
           break;
+        case 120:
+          _named.push(r.uint32());
+          break;
+        case 122:
+          inner = r.nested(end);
+          while (r.position < inner) _named.push(r.uint32());
+          r.leave(inner);
+          break;
+        case 130:
+          _dependentAddresses.push(r.string());
+          break;
         default:
           r.skip(tag, KNOWN_AlertItem);
       }
@@ -368,6 +394,8 @@ export const AlertItem: Codec<AlertItem> = {
       addresses: _addresses,
       causedBy: _causedBy,
       next: _next,
+      named: _named,
+      dependentAddresses: _dependentAddresses,
     };
   },
 };

@@ -1513,6 +1513,8 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['addresses', 'addresses', 12, 'string', 'repeated'],
     ['caused_by', 'causedBy', 13, 'string', 'optional'],
     ['next', 'next', 14, 'string', 'optional'],
+    ['named', 'named', 15, 'uint32', 'repeated'],
+    ['dependent_addresses', 'dependentAddresses', 16, 'string', 'repeated'],
   ],
   'skein.v1.AlertMessage': [
     ['id', 'id', 1, 'string', 'optional'],

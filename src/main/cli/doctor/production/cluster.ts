@@ -90,6 +90,6 @@ export function* ofAlerts({ alerts, hosts, nowMs }: Facts): Iterable<Finding> {
     hosts: senders,
     text: 'no manager is left to send an alert',
     advice: 'Use a monitor that notices missing heartbeats',
-    commands: [`${ADD_ALERT} --heartbeat 1m`],
+    commands: [`${ADD_ALERT} --type monitor`],
   };
 }

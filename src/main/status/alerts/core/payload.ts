@@ -116,4 +116,4 @@ function ntfy(message: AlertMessage, origin: Origin): Payload {
 
 export const PAYLOADS: Readonly<
   Record<AlertType, (message: AlertMessage, origin: Origin) => Payload>
-> = { json, slack, discord, ntfy };
+> = { json, slack, discord, ntfy, monitor: json };

@@ -14,7 +14,7 @@ import {
 } from '../../../../shared/wire/gen/alerts.ts';
 import type { Problem } from '../../../../shared/wire/gen/problems.ts';
 import { isOutage, OUTAGE, type Outage } from './outage.ts';
-import { FLAP_MEMORY_MS, OPEN_MAX } from './state.ts';
+import { allowsHeartbeats, FLAP_MEMORY_MS, OPEN_MAX } from './state.ts';
 import { clip } from './text.ts';
 
 const RETRY = { firstMs: 5000, maxMs: 300_000 } as const;
@@ -92,10 +92,6 @@ const objectOf = ({ key }: { readonly key: string }): string => key.slice(key.in
 
 const isAbout = (item: AlertItem, outage: Outage): boolean =>
   outage.stack === '' ? objectOf(item) === objectOf(outage) : item.stack === outage.stack;
-
-/** It can last for months, and nobody can end it sooner. Without heartbeats, an outage would go unnoticed meanwhile. */
-const isOfStoredTimes = ({ code, kind }: AlertItem): boolean =>
-  code === 'clock' && kind === 'cluster';
 
 export class Planner {
   readonly #timing: Timing;
@@ -184,7 +180,7 @@ export class Planner {
     const action = isSilent ? undefined : this.#report(state);
     if (action !== undefined || alert.heartbeat === undefined) return action;
     // Heartbeats continue while muted, or the monitor that waits for them would raise the alarm.
-    const isWell = state.open.every(isOfStoredTimes) && state.pending === undefined;
+    const isWell = allowsHeartbeats(state);
     const isDue = Math.abs(hostMs - this.#heartbeatMs) >= durationMs(alert.heartbeat);
     if (!(isSilent || isWell) || !isDue) return undefined;
     this.#heartbeatMs = hostMs;

@@ -21,10 +21,22 @@ export const queued = (state: AlertState, pending: AlertMessage): AlertState => 
   pending,
 });
 
+/** It can last for months, and nobody can end it sooner. Without heartbeats, an outage would go unnoticed meanwhile. */
+const isOfStoredTimes = ({ code, kind }: AlertItem): boolean =>
+  code === 'clock' && kind === 'cluster';
+
+export const allowsHeartbeats = ({ open, pending }: AlertState): boolean =>
+  open.every(isOfStoredTimes) && pending === undefined;
+
 /** Any delivered message, also a test or a heartbeat, shows that the webhook works. */
 export function delivered(state: AlertState, message: AlertMessage, nowMs: number): AlertState {
   const working = state.error === '' ? state : { ...state, error: '', failingSinceMs: 0 };
   if (state.pending?.id !== message.id) return working;
+  return { ...recorded(working, message, nowMs), deliveredMs: nowMs };
+}
+
+/** Opens and closes the problems of the pending message. */
+export function recorded(state: AlertState, message: AlertMessage, nowMs: number): AlertState {
   const firing = message.firing.map((item) => ({
     ...item,
     tasks: 0,
@@ -40,11 +52,10 @@ export function delivered(state: AlertState, message: AlertMessage, nowMs: numbe
     ...message.resolved.map(({ key, flaps }) => AlertItem.create({ key, flaps, endedMs: nowMs })),
   ];
   return {
-    ...working,
+    ...state,
     open: [...withoutResolved(state, message), ...firing],
     recent: recent.slice(-OPEN_MAX),
     pending: undefined,
-    deliveredMs: nowMs,
   };
 }
 
