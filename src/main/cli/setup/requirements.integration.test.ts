@@ -6,7 +6,7 @@ import { test, type TestContext } from 'node:test';
 import { runScript } from '../../cluster/ssh/script.ts';
 import { localSsh } from '../../cluster/ssh/testing/local-ssh.ts';
 import { factsIn } from './facts.ts';
-import { installRequirements, programWarnings } from './requirements.ts';
+import { findOffers, installRequirements, programWarnings } from './requirements.ts';
 import { DOCKER_SCRIPT } from './system-packages.ts';
 import { NEEDRESTART_PATH, startScript } from './units.ts';
 
@@ -61,6 +61,16 @@ test('Docker Engine comes with its command, also where apt leaves out recommende
   // This machine may have a dockerd of its own.
   const script = DOCKER_SCRIPT.replaceAll('dockerd', './engine');
   assert.equal(await runScript(address, script, { action: 'install', asRoot: true }), 'cli\n');
+});
+
+test("the plan keeps package lists in /var/tmp, and shows apt's own error", async (t) => {
+  const { address } = localSsh(t, {
+    'apt-get': 'echo "E: Write error in ${2#*=} (28: No space left on device)" >&2; exit 100',
+  });
+  const facts = factsIn('packages=apt-get\nmissing=restic');
+  const wanted = { upload: undefined, installsDocker: false, installsPrograms: true };
+  const { whyNot } = await findOffers(address, facts, wanted);
+  assert.match(whyNot, /^Write error in \/var\/tmp\/\S+\/lists \(28: No space left on device\)$/);
 });
 
 test('[SET41] apt is retried while it is locked', async (t) => {

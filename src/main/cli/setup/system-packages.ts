@@ -95,7 +95,7 @@ exit $code`;
 const OFFER: Readonly<Record<PackageManager, string>> = {
   'apt-get': `mkdir -p "$cache/lists/partial" "$cache/archives/partial"
 query() { apt-get -o Dir::State::lists="$cache/lists" -o Dir::Cache="$cache" -o Dir::Log="$cache" "$@"; }
-query -qq update 2>&1 | sed -n 's/^[EW]: \\(Failed to fetch\\|The repository\\)/error=\\1/p'
+query -qq update 2>&1 | sed -n 's/^E: /error=/p; s/^W: \\(Failed to fetch\\|The repository\\)/error=\\1/p'
 offer() { said=$(query -s install --no-install-recommends --no-remove "$1") && echo "$said" | sed -n "s/^Inst $1 //p"; }`,
   dnf: `query() { dnf -q -y --setopt=cachedir="$cache" "$@"; }
 said=$(query makecache 2>&1) || echo "error=$(echo "$said" | tail -n 1)"
@@ -103,9 +103,12 @@ offer() { said=$(query info "$1") && echo "$said" | sed -n 's/^Version *: //p' |
   zypper: `offer() { ${ZYPPER} --dry-run --no-recommends "$1" >/dev/null; }`,
 };
 
-/** Installs nothing. A new host has no package lists, so apt and dnf fetch them into a temporary directory. */
+/**
+ * Installs nothing. A new host has no package lists, so apt and dnf fetch them into a temporary directory. It is not in
+ * /tmp, which newer distributions keep in memory.
+ */
 export const offersScript = (manager: PackageManager, names: readonly string[]): string =>
-  `cache=$(mktemp -d); trap 'rm -rf "$cache"' EXIT; chmod 755 "$cache"
+  `cache=$(mktemp -d -p /var/tmp); trap 'rm -rf "$cache"' EXIT; chmod 755 "$cache"
 ${OFFER[manager]}
 for name in ${names.join(' ')}; do if version=$(offer $name); then echo "offer $name=$version"; fi; done`;
 
