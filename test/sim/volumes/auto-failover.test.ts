@@ -417,6 +417,63 @@ test('[LEASE12] a volume is not ready while no other node could take its tasks, 
   await lab.waits(/failover-unready: .* --leave-volumes/);
 });
 
+/** A cluster whose only standby has been drained for maintenance. */
+async function withDrainedStandby() {
+  const { cluster, lab } = await armed();
+  const standbyIds = () => cluster.record().standbys.map(({ place }) => place?.nodeId);
+  const standby = cluster.runner(standbyIds()[0]);
+  await cluster.write((tx) => drainWithVolumes(tx, standby.engine.id, true));
+  return { cluster, lab, standby, standbyIds };
+}
+
+test('[VMOV130] a standby that is drained for a reboot is not replaced, and the volume is unready while it is down', async () => {
+  const { cluster, lab, standby, standbyIds } = await withDrainedStandby();
+  const { id } = standby.engine;
+  await lab.waits(/^$/);
+  assert.ok(cluster.stage.store.view(isShownReady));
+  standby.pullError = () => 'Docker is restarting';
+  await cluster.pass(90);
+  lab.kill(standby);
+  await lab.waits(/failover-unready: .* the nodes with its copies are down/);
+  assert.match(cluster.record().copyFailure?.error ?? '', /is down/);
+  assert.equal(cluster.stage.store.view(isShownReady), false);
+
+  standby.pullError = () => undefined;
+  lab.revive(standby);
+  await cluster.write((tx) => {
+    const node = tx.nodes.get(id) ?? assert.fail();
+    tx.nodes.update({ ...node, spec: { ...node.spec, availability: NodeSpecAvailability.ACTIVE } });
+  });
+  await lab.waits(/^$/);
+  assert.deepEqual([standbyIds(), cluster.record().copyFailure], [[id], undefined]);
+  assert.deepEqual(
+    cluster.others().filter(({ directories }) => directories.size > 0),
+    [standby],
+  );
+  assert.equal(cluster.record().standbys[0]?.staysDuringDrain, false);
+});
+
+test('[VMOV130] a drained standby is replaced if it stays away, or is drained again without --leave-volumes', async () => {
+  const away = await withDrainedStandby();
+  away.lab.kill(away.standby);
+  await away.cluster.pass(25 * 60);
+  assert.deepEqual(away.standbyIds(), [away.standby.engine.id]);
+  const leaving = await withDrainedStandby();
+  await leaving.cluster.write((tx) => drainWithVolumes(tx, leaving.standby.engine.id, false));
+  for (const { cluster, lab, standby, standbyIds } of [away, leaving]) {
+    await cluster.until('it is replaced', () => !standbyIds().includes(standby.engine.id));
+    await lab.ready();
+  }
+});
+
+test('[VMOV130] the copy on a drained standby fails over to a third node', async () => {
+  const { cluster, lab, standby } = await withDrainedStandby();
+  await cluster.pass(60);
+  lab.kill();
+  await lab.failedOver();
+  assert.notEqual(cluster.home(), standby);
+});
+
 test('[VMOV50] [LEASE7] without a node that can start the task, the volume is not ready and keeps its writes', async () => {
   const { cluster, lab, home } = await open();
   for (const runner of cluster.others()) runner.pullError = () => 'no matching manifest';

@@ -4175,6 +4175,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['epoch', 'epoch', 9, 'uint64', 'optional'],
     ['previous', 'previous', 45, 'skein.v1.PreviousCopy', 'optional'],
     ['position', 'position', 46, 'skein.v1.DataPosition', 'optional'],
+    ['stays_during_drain', 'staysDuringDrain', 47, 'bool', 'optional'],
   ],
   'skein.v1.DataPosition': [
     ['epoch', 'epoch', 1, 'uint64', 'optional'],

@@ -1861,9 +1861,10 @@ export type VolumeStandby = {
   readonly epoch: number;
   readonly previous: PreviousCopy | undefined;
   readonly position: DataPosition | undefined;
+  readonly staysDuringDrain: boolean;
 };
 
-const KNOWN_VolumeStandby: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8, 9, 45, 46]);
+const KNOWN_VolumeStandby: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8, 9, 45, 46, 47]);
 export const VolumeStandby: Codec<VolumeStandby> = {
   name: 'skein.v1.VolumeStandby',
   create(init: Init<VolumeStandby> = {}): VolumeStandby {
@@ -1880,12 +1881,17 @@ export const VolumeStandby: Codec<VolumeStandby> = {
       epoch: init.epoch ?? 0,
       previous: init.previous === undefined ? undefined : PreviousCopy.create(init.previous),
       position: init.position === undefined ? undefined : DataPosition.create(init.position),
+      staysDuringDrain: init.staysDuringDrain ?? false,
     };
   },
   encode: (message) => encodeWith(VolumeStandby.write, message),
   decode: (bytes) => decodeWith('skein.v1.VolumeStandby', VolumeStandby.read, bytes),
   write(w: Writer, m: VolumeStandby): void {
     let mark = 0;
+    if (m.staysDuringDrain !== false) {
+      w.bool(m.staysDuringDrain);
+      w.varint(376);
+    }
     if (m.position !== undefined) {
       mark = w.length;
       DataPosition.write(w, m.position);
@@ -1956,6 +1962,7 @@ export const VolumeStandby: Codec<VolumeStandby> = {
     let _epoch: number = 0;
     let _previous: PreviousCopy | undefined;
     let _position: DataPosition | undefined;
+    let _staysDuringDrain: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -1998,6 +2005,9 @@ export const VolumeStandby: Codec<VolumeStandby> = {
           _position = DataPosition.read(r, (inner = r.nested(end)));
           r.leave(inner);
           break;
+        case 376:
+          _staysDuringDrain = r.bool();
+          break;
         default:
           r.skip(tag, KNOWN_VolumeStandby);
       }
@@ -2014,6 +2024,7 @@ export const VolumeStandby: Codec<VolumeStandby> = {
       epoch: _epoch,
       previous: _previous,
       position: _position,
+      staysDuringDrain: _staysDuringDrain,
     };
   },
 };

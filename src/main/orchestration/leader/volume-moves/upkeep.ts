@@ -7,6 +7,7 @@ import { VolumeJobStatusState } from '../../../../shared/wire/gen/volume_jobs.ts
 import {
   type SetAsideData,
   SetAsideDataReason,
+  StartCheckState,
   type VolumeDiscard,
   VolumeOperationCause,
 } from '../../../../shared/wire/gen/volume_records.ts';
@@ -16,6 +17,7 @@ import { discardJobId, isTaken, setAsideJobId } from '../../../workloads/volumes
 import { isHomeDrained, isLost } from '../../../workloads/volumes/moves/wishes.ts';
 import { writeTransition } from '../../../workloads/volumes/moves/write.ts';
 import { volumeDiscards, volumeRecords } from '../../../workloads/volumes/stored.ts';
+import { isDrained } from '../services/core/tasks.ts';
 import { type Action, type Context, NOTHING } from './context.ts';
 
 const { DONE, FAILED } = VolumeJobStatusState;
@@ -83,6 +85,22 @@ export function forgetMoves({ view }: Context, { id, value: record }: Volume): A
   if (!isStale && staysDuringDrain === record.staysDuringDrain) return NOTHING;
   const next = { ...record, staysDuringDrain, outcome: isStale ? undefined : outcome };
   return { write: (tx) => volumeRecords.update(tx, id, next) };
+}
+
+/** Ends the maintenance of a standby that is active again. A check that failed during it begins again (VMOV130). */
+export function endMaintenance({ view }: Context, { id, value: record }: Volume): Action {
+  const back = record.standbys.find(({ place, staysDuringDrain }) => {
+    const node = view.nodes.get(place?.nodeId ?? '');
+    return staysDuringDrain && node !== undefined && !isDrained(node);
+  });
+  if (back === undefined) return NOTHING;
+  const standbys = record.standbys.map((each) =>
+    each === back ? { ...each, staysDuringDrain: false } : each,
+  );
+  const startChecks = record.startChecks.filter(
+    ({ place, state }) => place?.nodeId !== back.place?.nodeId || state === StartCheckState.PASSED,
+  );
+  return { write: (tx) => volumeRecords.update(tx, id, { ...record, standbys, startChecks }) };
 }
 
 export function tendDiscard(

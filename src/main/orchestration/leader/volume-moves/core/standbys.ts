@@ -11,7 +11,7 @@ const RETRY_MS = 60_000;
 
 export type StandbyFacts = {
   readonly standby: VolumeStandby;
-  /** `gone`: removed, or now the home. `leaving`: drained, or excluded by constraints. `unable`: the tasks could not start there. */
+  /** `gone`: removed, or now the home. `leaving`: drained without `--leave-volumes`, or excluded by constraints. `unable`: the tasks could not start there. */
   readonly node: 'fit' | 'unable' | 'leaving' | 'gone';
 };
 
