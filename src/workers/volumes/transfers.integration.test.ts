@@ -1,8 +1,11 @@
 /** Jobs of two nodes, with rsync over their mesh ports, on real directories. */
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { connect, createServer } from 'node:net';
 import { join } from 'node:path';
-import { describe, test } from 'node:test';
+import { pipeline } from 'node:stream';
+import { describe, test, type TestContext } from 'node:test';
 import { TEST_SEED } from '../../../test/support/seed.ts';
 import { until } from '../../../test/support/until.ts';
 import { Random } from '../../shared/kit/random.ts';
@@ -28,6 +31,20 @@ const { LIVE, FINAL, CAPTURE, DIRECTORY } = TransferKind;
 
 const historyOf = (settled: number) =>
   CopyHistory.create({ name: 'data', standbys: [{ nodeId: 'b', settled, runIds: ['other'] }] });
+
+/** A relay to a node's mesh port that counts the bytes which the node receives. */
+async function meterOf(t: TestContext, address: string) {
+  const meter = { address: '', bytes: 0 };
+  const relay = createServer((client) => {
+    client.on('data', ({ length }) => (meter.bytes += length));
+    pipeline(client, connect(Number(address.split(':')[1]), '127.0.0.1'), client, () => undefined);
+  });
+  await once(relay.listen(0, '127.0.0.1'), 'listening');
+  t.after(() => relay.close());
+  const bound = relay.address();
+  meter.address = `127.0.0.1:${typeof bound === 'object' ? bound?.port : assert.fail()}`;
+  return meter;
+}
 
 describe('volume jobs', { skip: whyNoCopies(), concurrency: true }, () => {
   test('[VND1] [VND2] [VND5] [VND6] a move keeps every kind of file, and what rsync alone would miss', async (t) => {
@@ -109,6 +126,34 @@ describe('volume jobs', { skip: whyNoCopies(), concurrency: true }, () => {
     await transfer(a, b, CAPTURE);
     assert.equal((await b.run({ ...check, id: 'again' })).error, '');
     assert.equal(describeTree(copy), expected);
+  });
+
+  test('[VMOV8] [VND60] a move to a standby and the copy back to its source send only the changes', async (t) => {
+    const { a, b, path } = await twoNodes(t);
+    const sentBytes = async (...[from, to, kind, volume]: Parameters<typeof transfer>) => {
+      const meter = await meterOf(t, to.peer.address);
+      await transfer(from, { ...to, peer: { ...to.peer, address: meter.address } }, kind, volume);
+      return meter.bytes;
+    };
+    const whole = 16 << 20;
+    fill(path);
+    shell(path, `head -c ${whole} /dev/urandom >table; echo linked >left; ln left right`);
+    assert.ok((await sentBytes(a, b, CAPTURE)) > whole);
+    shell(path, 'echo row 1<>table');
+    const moved = (await sentBytes(a, b, LIVE)) + (await sentBytes(a, b, FINAL));
+    await b.run(jobOf({ case: 'swap', value: {} }, { epoch: 2, asideDirectory: 'old' }));
+    await a.run(jobOf({ case: 'setAside', value: {} }, { epoch: 2, directory: 'moved' }));
+
+    const [home, older] = [b.engine.pathOf('data'), a.engine.pathOf('data.skein-moved')];
+    const before = describeTree(older);
+    shell(home, 'echo new 1<>table; echo 111 1<>page; rm right; echo parted >right; rmdir empty');
+    const copied = await sentBytes(b, a, CAPTURE, { epoch: 2, seedDirectory: 'moved' });
+    assert.equal(describeTree(a.engine.pathOf('data.skein-x')), describeTree(home));
+    assert.equal(describeTree(older), before);
+    t.diagnostic(`of ${whole} bytes, the move sent ${moved}, and the copy ${copied}`);
+    assert.ok(Math.max(moved, copied) < whole / 10);
+    await transfer(b, a, CAPTURE, { epoch: 2, directory: 'y', seedDirectory: 'deleted' });
+    assert.equal(describeTree(a.engine.pathOf('data.skein-y')), describeTree(home));
   });
 
   test('[VND52] a node reports what its directories hold, and changes none that the history does not account for', async (t) => {

@@ -318,6 +318,27 @@ test('[VMOV7] [VMOV8] copies alternate between two directories, follow a move, a
   );
 });
 
+test('[VMOV131] after a move to the standby, the source becomes the standby, and its copy begins from its old data', async () => {
+  for (const seed of [1n, 2n, 3n, 4n]) {
+    const cluster = await MovingCluster.withDb({}, seed, 5);
+    const source = cluster.home();
+    const seeds = new Set<string | undefined>();
+    source.failure = ({ work, volumes }) => {
+      if (work?.case === 'receive') seeds.add(volumes[0]?.seedDirectory);
+      return undefined;
+    };
+    await cluster.setCopies(1);
+    await cluster.pass(60);
+    await cluster.move(copyNodes(cluster)[0]);
+    await cluster.pass(120);
+    assert.deepEqual(copyNodes(cluster), [source.engine.id]);
+    assert.deepEqual(
+      [...seeds],
+      cluster.record().setAside.map(({ directory }) => directory),
+    );
+  }
+});
+
 test("[VMOV8] a standby needs no new room for its copy when the task's other volume gets copies", async () => {
   for (const [first, second] of [
     ['data', 'logs'],

@@ -3861,6 +3861,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['storage', 'storage', 140, 'skein.v1.VolumeStorage', 'optional'],
     ['history', 'history', 46, 'skein.v1.CopyHistory', 'optional'],
     ['stamp', 'stamp', 47, 'skein.v1.CopyStamp', 'optional'],
+    ['seed_directory', 'seedDirectory', 48, 'string', 'optional'],
   ],
   'skein.v1.VolumePeer': [
     ['node_id', 'nodeId', 1, 'string', 'optional'],

@@ -231,9 +231,12 @@ export type JobVolume = {
   readonly storage: VolumeStorage;
   readonly history: CopyHistory | undefined;
   readonly stamp: CopyStamp | undefined;
+  readonly seedDirectory: string;
 };
 
-const KNOWN_JobVolume: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8, 45, 35, 140, 46, 47]);
+const KNOWN_JobVolume: ReadonlySet<number> = new Set([
+  1, 2, 3, 4, 5, 6, 7, 8, 45, 35, 140, 46, 47, 48,
+]);
 export const JobVolume: Codec<JobVolume> = {
   name: 'skein.v1.JobVolume',
   create(init: Init<JobVolume> = {}): JobVolume {
@@ -251,6 +254,7 @@ export const JobVolume: Codec<JobVolume> = {
       storage: init.storage ?? 0,
       history: init.history === undefined ? undefined : CopyHistory.create(init.history),
       stamp: init.stamp === undefined ? undefined : CopyStamp.create(init.stamp),
+      seedDirectory: init.seedDirectory ?? '',
     };
   },
   encode: (message) => encodeWith(JobVolume.write, message),
@@ -260,6 +264,10 @@ export const JobVolume: Codec<JobVolume> = {
     if (m.storage !== 0) {
       w.signed(m.storage);
       w.varint(1120);
+    }
+    if (m.seedDirectory !== '') {
+      w.string(m.seedDirectory);
+      w.varint(386);
     }
     if (m.stamp !== undefined) {
       mark = w.length;
@@ -329,6 +337,7 @@ export const JobVolume: Codec<JobVolume> = {
     let _storage: VolumeStorage = 0;
     let _history: CopyHistory | undefined;
     let _stamp: CopyStamp | undefined;
+    let _seedDirectory: string = '';
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -373,6 +382,9 @@ export const JobVolume: Codec<JobVolume> = {
           _stamp = CopyStamp.read(r, (inner = r.nested(end)));
           r.leave(inner);
           break;
+        case 386:
+          _seedDirectory = r.string();
+          break;
         default:
           r.skip(tag, KNOWN_JobVolume);
       }
@@ -391,6 +403,7 @@ export const JobVolume: Codec<JobVolume> = {
       storage: _storage,
       history: _history,
       stamp: _stamp,
+      seedDirectory: _seedDirectory,
     };
   },
 };

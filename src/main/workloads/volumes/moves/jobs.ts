@@ -2,7 +2,7 @@
 import { durationMs, durationOf } from '../../../../shared/model/time.ts';
 import { PULL_LABEL } from '../../../../shared/model/images/pull-policy.ts';
 import { leaseOf } from '../../../../shared/model/data/volume-failover.ts';
-import { isWithinNode } from '../../../../shared/model/data/volume-moves.ts';
+import { isWithinNode, movedDataOn } from '../../../../shared/model/data/volume-moves.ts';
 import { DEFAULT_MAX_PAUSE_MS } from '../../../../shared/model/data/volumes.ts';
 import type { DrillScratch } from '../../../../shared/wire/gen/backups.ts';
 import type { Task } from '../../../../shared/wire/gen/objects.ts';
@@ -287,6 +287,7 @@ function copyJobs(view: View, copied: readonly Volume[]): readonly NodeJob[] {
       const standby = standbys.find(({ place }) => place?.nodeId === run.target?.nodeId);
       return jobVolume(member, {
         directory: standby?.spareDirectory ?? '',
+        seedDirectory: movedDataOn(member.value, run.target?.nodeId)?.directory ?? '',
         bytes: copyRun?.bytes ?? 0,
         storage: run.storage,
         stamp: stampOf(view, member.value),
