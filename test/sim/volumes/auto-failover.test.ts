@@ -438,12 +438,13 @@ test('[VMOV130] a standby that is drained for a reboot is not replaced, and the 
   assert.match(cluster.record().copyFailure?.error ?? '', /is down/);
   assert.equal(cluster.stage.store.view(isShownReady), false);
 
-  standby.pullError = () => undefined;
   lab.revive(standby);
   await cluster.write((tx) => {
     const node = tx.nodes.get(id) ?? assert.fail();
     tx.nodes.update({ ...node, spec: { ...node.spec, availability: NodeSpecAvailability.ACTIVE } });
   });
+  await cluster.pass(5);
+  standby.pullError = () => undefined;
   await lab.waits(/^$/);
   assert.deepEqual([standbyIds(), cluster.record().copyFailure], [[id], undefined]);
   assert.deepEqual(
