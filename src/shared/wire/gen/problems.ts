@@ -262,9 +262,10 @@ export type ProblemList = {
   readonly problems: readonly Problem[];
   readonly stale: boolean;
   readonly warnings: readonly string[];
+  readonly outages: readonly SiteOutage[];
 };
 
-const KNOWN_ProblemList: ReadonlySet<number> = new Set([1, 2, 3]);
+const KNOWN_ProblemList: ReadonlySet<number> = new Set([1, 2, 3, 4]);
 export const ProblemList: Codec<ProblemList> = {
   name: 'skein.v1.ProblemList',
   create(init: Init<ProblemList> = {}): ProblemList {
@@ -272,12 +273,19 @@ export const ProblemList: Codec<ProblemList> = {
       problems: (init.problems ?? []).map((v) => Problem.create(v)),
       stale: init.stale ?? false,
       warnings: [...(init.warnings ?? [])],
+      outages: (init.outages ?? []).map((v) => SiteOutage.create(v)),
     };
   },
   encode: (message) => encodeWith(ProblemList.write, message),
   decode: (bytes) => decodeWith('skein.v1.ProblemList', ProblemList.read, bytes),
   write(w: Writer, m: ProblemList): void {
     let mark = 0;
+    for (let i = m.outages.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      SiteOutage.write(w, m.outages[i]!);
+      w.close(mark);
+      w.varint(34);
+    }
     for (let i = m.warnings.length - 1; i >= 0; i -= 1) {
       w.string(m.warnings[i]!);
       w.varint(26);
@@ -298,6 +306,7 @@ export const ProblemList: Codec<ProblemList> = {
     const _problems: Problem[] = [];
     let _stale: boolean = false;
     const _warnings: string[] = [];
+    const _outages: SiteOutage[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -311,6 +320,10 @@ export const ProblemList: Codec<ProblemList> = {
         case 26:
           _warnings.push(r.string());
           break;
+        case 34:
+          _outages.push(SiteOutage.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
         default:
           r.skip(tag, KNOWN_ProblemList);
       }
@@ -319,6 +332,412 @@ export const ProblemList: Codec<ProblemList> = {
       problems: _problems,
       stale: _stale,
       warnings: _warnings,
+      outages: _outages,
+    };
+  },
+};
+
+export type SiteOutage = {
+  readonly key: string;
+  readonly name: string;
+  readonly stack: string;
+  readonly addresses: readonly OutageAddress[];
+  readonly services: readonly OutageService[];
+  readonly since: Timestamp;
+  readonly cause: readonly SentencePart[];
+  readonly causedBy: string;
+  readonly next: readonly Sentence[];
+  readonly failoverVolumes: readonly string[];
+  readonly expendable: boolean;
+  readonly operation: string;
+};
+
+const KNOWN_SiteOutage: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12]);
+export const SiteOutage: Codec<SiteOutage> = {
+  name: 'skein.v1.SiteOutage',
+  create(init: Init<SiteOutage> = {}): SiteOutage {
+    return {
+      key: init.key ?? '',
+      name: init.name ?? '',
+      stack: init.stack ?? '',
+      addresses: (init.addresses ?? []).map((v) => OutageAddress.create(v)),
+      services: (init.services ?? []).map((v) => OutageService.create(v)),
+      since: Timestamp.create(init.since),
+      cause: (init.cause ?? []).map((v) => SentencePart.create(v)),
+      causedBy: init.causedBy ?? '',
+      next: (init.next ?? []).map((v) => Sentence.create(v)),
+      failoverVolumes: [...(init.failoverVolumes ?? [])],
+      expendable: init.expendable ?? false,
+      operation: init.operation ?? '',
+    };
+  },
+  encode: (message) => encodeWith(SiteOutage.write, message),
+  decode: (bytes) => decodeWith('skein.v1.SiteOutage', SiteOutage.read, bytes),
+  write(w: Writer, m: SiteOutage): void {
+    let mark = 0;
+    if (m.operation !== '') {
+      w.string(m.operation);
+      w.varint(98);
+    }
+    if (m.expendable !== false) {
+      w.bool(m.expendable);
+      w.varint(88);
+    }
+    for (let i = m.failoverVolumes.length - 1; i >= 0; i -= 1) {
+      w.string(m.failoverVolumes[i]!);
+      w.varint(82);
+    }
+    for (let i = m.next.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      Sentence.write(w, m.next[i]!);
+      w.close(mark);
+      w.varint(74);
+    }
+    if (m.causedBy !== '') {
+      w.string(m.causedBy);
+      w.varint(66);
+    }
+    for (let i = m.cause.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      SentencePart.write(w, m.cause[i]!);
+      w.close(mark);
+      w.varint(58);
+    }
+    mark = w.length;
+    Timestamp.write(w, m.since);
+    w.close(mark);
+    w.varint(50);
+    for (let i = m.services.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      OutageService.write(w, m.services[i]!);
+      w.close(mark);
+      w.varint(42);
+    }
+    for (let i = m.addresses.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      OutageAddress.write(w, m.addresses[i]!);
+      w.close(mark);
+      w.varint(34);
+    }
+    if (m.stack !== '') {
+      w.string(m.stack);
+      w.varint(26);
+    }
+    if (m.name !== '') {
+      w.string(m.name);
+      w.varint(18);
+    }
+    if (m.key !== '') {
+      w.string(m.key);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): SiteOutage {
+    let inner = 0;
+    let _key: string = '';
+    let _name: string = '';
+    let _stack: string = '';
+    const _addresses: OutageAddress[] = [];
+    const _services: OutageService[] = [];
+    let _since: Timestamp | undefined;
+    const _cause: SentencePart[] = [];
+    let _causedBy: string = '';
+    const _next: Sentence[] = [];
+    const _failoverVolumes: string[] = [];
+    let _expendable: boolean = false;
+    let _operation: string = '';
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _key = r.string();
+          break;
+        case 18:
+          _name = r.string();
+          break;
+        case 26:
+          _stack = r.string();
+          break;
+        case 34:
+          _addresses.push(OutageAddress.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
+        case 42:
+          _services.push(OutageService.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
+        case 50:
+          _since = Timestamp.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
+        case 58:
+          _cause.push(SentencePart.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
+        case 66:
+          _causedBy = r.string();
+          break;
+        case 74:
+          _next.push(Sentence.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
+        case 82:
+          _failoverVolumes.push(r.string());
+          break;
+        case 88:
+          _expendable = r.bool();
+          break;
+        case 98:
+          _operation = r.string();
+          break;
+        default:
+          r.skip(tag, KNOWN_SiteOutage);
+      }
+    }
+    return {
+      key: _key,
+      name: _name,
+      stack: _stack,
+      addresses: _addresses,
+      services: _services,
+      since: _since ?? Timestamp.create(),
+      cause: _cause,
+      causedBy: _causedBy,
+      next: _next,
+      failoverVolumes: _failoverVolumes,
+      expendable: _expendable,
+      operation: _operation,
+    };
+  },
+};
+
+export type OutageAddress = {
+  readonly name: string;
+  readonly service: string;
+  readonly needs: readonly string[];
+};
+
+const KNOWN_OutageAddress: ReadonlySet<number> = new Set([1, 2, 3]);
+export const OutageAddress: Codec<OutageAddress> = {
+  name: 'skein.v1.OutageAddress',
+  create(init: Init<OutageAddress> = {}): OutageAddress {
+    return {
+      name: init.name ?? '',
+      service: init.service ?? '',
+      needs: [...(init.needs ?? [])],
+    };
+  },
+  encode: (message) => encodeWith(OutageAddress.write, message),
+  decode: (bytes) => decodeWith('skein.v1.OutageAddress', OutageAddress.read, bytes),
+  write(w: Writer, m: OutageAddress): void {
+    for (let i = m.needs.length - 1; i >= 0; i -= 1) {
+      w.string(m.needs[i]!);
+      w.varint(26);
+    }
+    if (m.service !== '') {
+      w.string(m.service);
+      w.varint(18);
+    }
+    if (m.name !== '') {
+      w.string(m.name);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): OutageAddress {
+    let _name: string = '';
+    let _service: string = '';
+    const _needs: string[] = [];
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _name = r.string();
+          break;
+        case 18:
+          _service = r.string();
+          break;
+        case 26:
+          _needs.push(r.string());
+          break;
+        default:
+          r.skip(tag, KNOWN_OutageAddress);
+      }
+    }
+    return {
+      name: _name,
+      service: _service,
+      needs: _needs,
+    };
+  },
+};
+
+export type OutageService = {
+  readonly name: string;
+  readonly since: Timestamp;
+  readonly causedBy: string;
+  readonly operation: string;
+};
+
+const KNOWN_OutageService: ReadonlySet<number> = new Set([1, 2, 3, 4]);
+export const OutageService: Codec<OutageService> = {
+  name: 'skein.v1.OutageService',
+  create(init: Init<OutageService> = {}): OutageService {
+    return {
+      name: init.name ?? '',
+      since: Timestamp.create(init.since),
+      causedBy: init.causedBy ?? '',
+      operation: init.operation ?? '',
+    };
+  },
+  encode: (message) => encodeWith(OutageService.write, message),
+  decode: (bytes) => decodeWith('skein.v1.OutageService', OutageService.read, bytes),
+  write(w: Writer, m: OutageService): void {
+    let mark = 0;
+    if (m.operation !== '') {
+      w.string(m.operation);
+      w.varint(34);
+    }
+    if (m.causedBy !== '') {
+      w.string(m.causedBy);
+      w.varint(26);
+    }
+    mark = w.length;
+    Timestamp.write(w, m.since);
+    w.close(mark);
+    w.varint(18);
+    if (m.name !== '') {
+      w.string(m.name);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): OutageService {
+    let inner = 0;
+    let _name: string = '';
+    let _since: Timestamp | undefined;
+    let _causedBy: string = '';
+    let _operation: string = '';
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _name = r.string();
+          break;
+        case 18:
+          _since = Timestamp.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
+        case 26:
+          _causedBy = r.string();
+          break;
+        case 34:
+          _operation = r.string();
+          break;
+        default:
+          r.skip(tag, KNOWN_OutageService);
+      }
+    }
+    return {
+      name: _name,
+      since: _since ?? Timestamp.create(),
+      causedBy: _causedBy,
+      operation: _operation,
+    };
+  },
+};
+
+export type Sentence = {
+  readonly parts: readonly SentencePart[];
+};
+
+const KNOWN_Sentence: ReadonlySet<number> = new Set([1]);
+export const Sentence: Codec<Sentence> = {
+  name: 'skein.v1.Sentence',
+  create(init: Init<Sentence> = {}): Sentence {
+    return {
+      parts: (init.parts ?? []).map((v) => SentencePart.create(v)),
+    };
+  },
+  encode: (message) => encodeWith(Sentence.write, message),
+  decode: (bytes) => decodeWith('skein.v1.Sentence', Sentence.read, bytes),
+  write(w: Writer, m: Sentence): void {
+    let mark = 0;
+    for (let i = m.parts.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      SentencePart.write(w, m.parts[i]!);
+      w.close(mark);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): Sentence {
+    let inner = 0;
+    const _parts: SentencePart[] = [];
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _parts.push(SentencePart.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
+        default:
+          r.skip(tag, KNOWN_Sentence);
+      }
+    }
+    return {
+      parts: _parts,
+    };
+  },
+};
+
+export type SentencePart = {
+  readonly text: string;
+  readonly time: Timestamp | undefined;
+};
+
+const KNOWN_SentencePart: ReadonlySet<number> = new Set([1, 2]);
+export const SentencePart: Codec<SentencePart> = {
+  name: 'skein.v1.SentencePart',
+  create(init: Init<SentencePart> = {}): SentencePart {
+    return {
+      text: init.text ?? '',
+      time: init.time === undefined ? undefined : Timestamp.create(init.time),
+    };
+  },
+  encode: (message) => encodeWith(SentencePart.write, message),
+  decode: (bytes) => decodeWith('skein.v1.SentencePart', SentencePart.read, bytes),
+  write(w: Writer, m: SentencePart): void {
+    let mark = 0;
+    if (m.time !== undefined) {
+      mark = w.length;
+      Timestamp.write(w, m.time);
+      w.close(mark);
+      w.varint(18);
+    }
+    if (m.text !== '') {
+      w.string(m.text);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): SentencePart {
+    let inner = 0;
+    let _text: string = '';
+    let _time: Timestamp | undefined;
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _text = r.string();
+          break;
+        case 18:
+          _time = Timestamp.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
+        default:
+          r.skip(tag, KNOWN_SentencePart);
+      }
+    }
+    return {
+      text: _text,
+      time: _time,
     };
   },
 };
