@@ -37,3 +37,12 @@ export function changeState(tx: Transaction, id: string, change: StateChange): v
   if (alertStates.get(tx, id) === undefined) alertStates.create(tx, id, changed);
   else alertStates.update(tx, id, changed);
 }
+
+/** The keys of the problems and outages that an alert has sent, or is sending, and has not resolved. */
+export const sentKeys = (view: View): Set<string> =>
+  new Set(
+    allAlerts(view)
+      .map(({ id }) => stateOf(view, id))
+      .flatMap(({ open, pending }) => [...open, ...(pending?.firing ?? [])])
+      .map(({ key }) => key),
+  );

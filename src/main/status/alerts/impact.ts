@@ -1,81 +1,77 @@
-/** Keeps track of what the listed problems mean for visitors: which sites are down, and which failed deploys are harmless. */
-import type { Problem } from '../../../shared/wire/gen/problems.ts';
+/** Keeps track of what the listed problems mean for alerts: which sites are down, and which problems need no message. */
+import { skeinCommand } from '../../../shared/client/diagnosis/diagnosis.ts';
+import { sentenceText } from '../../../shared/model/monitoring/sentence.ts';
+import { Problem, type ProblemList, type SiteOutage } from '../../../shared/wire/gen/problems.ts';
 import type { JobTerm } from '../../cluster/store/controller.ts';
 import type { View } from '../../cluster/store/view.ts';
-import type { AlertsContext } from './context.ts';
-import { isOutage, type Outage } from './core/outage.ts';
+import { sentKeys } from '../alert-records/stored.ts';
+import { addressesOf, sitesOf } from '../problems/outages/sites.ts';
+import { OUTAGE, type Outage } from './core/outage.ts';
 import type { Input } from './core/planner.ts';
-import { outagesOf, suspectsOf, wantedAddresses } from './outages.ts';
+import { utcText } from './core/text.ts';
 import { reportedProblems } from './reported.ts';
-import { allAlerts, stateOf } from '../alert-records/stored.ts';
 
-/** Tasks start and releases end without a change of the list. */
+/** Releases end without a change of the list. */
 const POLL_MS = 2000;
 
-/** A new leader continues these. */
-const sentOutages = (view: View): string[] =>
-  allAlerts(view)
-    .map(({ id }) => stateOf(view, id))
-    .flatMap(({ open, pending }) => [...open, ...(pending?.firing ?? [])])
-    .filter(isOutage)
-    .map(({ key }) => key);
+type Facts = Pick<Input, 'outages' | 'reported' | 'addresses'>;
+
+function outageOf(site: SiteOutage, cause: Problem | undefined): Outage {
+  const { key, name, stack, since, causedBy } = site;
+  const names = site.services.map((service) => service.name);
+  const what = names.length === 1 ? `service ${names[0]} is` : `services ${names.join(', ')} are`;
+  const why = cause && `. Cause: ${cause.code} (${cause.kind} ${cause.name}): ${cause.reason}`;
+  return {
+    ...Problem.create({ key, name, stack, since, causedBy }),
+    code: OUTAGE,
+    kind: stack === '' ? 'service' : 'stack',
+    reason: `${what} down${why ?? ''}`,
+    command: skeinCommand('problems'),
+    addresses: [...new Set(site.addresses.map((address) => address.name))],
+    next: site.next.map(({ parts }) => sentenceText(parts, utcText)).join('; '),
+    site,
+  };
+}
+
+function wantedAddresses(view: View): string[] | undefined {
+  const isOpen = [...sentKeys(view)].some((key) => key.startsWith(`${OUTAGE}/`));
+  return isOpen ? sitesOf(view).flatMap(({ service }) => addressesOf(service)) : undefined;
+}
 
 export class Impact {
   readonly #term: JobTerm;
-  readonly #feed: AlertsContext['problems'];
-  #problems: readonly Problem[] | undefined;
-  #outages: readonly Outage[] = [];
-  #reported: ReadonlySet<string> = new Set();
-  #addresses: Input['addresses'];
+  #list: ProblemList | undefined;
+  #facts: Facts = { outages: [], reported: new Set() };
   #againMs = 0;
-  #isOutdated = false;
-  #isReading = false;
 
-  constructor(term: JobTerm, feed: AlertsContext['problems']) {
+  constructor(term: JobTerm) {
     this.#term = term;
-    this.#feed = feed;
   }
 
-  /** To be called regularly. The outages are those of an earlier call, because a slow check must delay no alert. */
-  of(problems: readonly Problem[]): Pick<Input, 'outages' | 'reported' | 'addresses'> {
+  /** To be called regularly. */
+  of(list: ProblemList): Facts {
     const { store, env } = this.#term;
-    if (problems !== this.#problems || env.nowMs() >= this.#againMs) {
-      this.#problems = problems;
-      this.#againMs = env.nowMs() + POLL_MS;
-      this.#reported = store.view((view) => reportedProblems(view, problems));
-      const isOpen = store.view(sentOutages).length > 0;
-      this.#addresses = isOpen ? store.view(wantedAddresses) : undefined;
-      this.#isOutdated = true;
-    }
-    if (this.#isOutdated && !this.#isReading) void this.#readOutages(problems);
-    return { outages: this.#outages, reported: this.#reported, addresses: this.#addresses };
+    if (list === this.#list && env.nowMs() < this.#againMs) return this.#facts;
+    [this.#list, this.#againMs] = [list, env.nowMs() + POLL_MS];
+    // The outage represents these.
+    const unready = list.problems.filter(({ code }) => code === 'not-ready').map(({ key }) => key);
+    return (this.#facts = store.view((view) => ({
+      outages: this.#outagesOf(list),
+      reported: reportedProblems(view, list.problems).union(new Set(unready)),
+      addresses: wantedAddresses(view),
+    })));
   }
 
-  async #readOutages(problems: readonly Problem[]): Promise<void> {
-    const { store, log, signal } = this.#term;
-    [this.#isOutdated, this.#isReading] = [false, true];
-    try {
-      const known = new Map(this.#outages.map((outage) => [outage.key, outage]));
-      const begun = new Set([...known.keys(), ...store.view(sentOutages)]);
-      const serviceIds = store.view((view) => suspectsOf(view, { problems, begun }));
-      if (serviceIds.length === 0) {
-        this.#outages = [];
-        return;
-      }
-      const { conditions, stale } = await this.#feed.conditions({ serviceIds });
-      if (stale) return;
-      const evidence = { problems: this.#problems ?? problems, begun };
-      this.#outages = store
-        .view((view) => outagesOf(view, evidence, conditions))
-        // While the tasks start, the problem that stopped them is no longer listed.
-        .map((outage) => {
-          const { causedBy, reason } = (outage.causedBy === '' && known.get(outage.key)) || outage;
-          return { ...outage, causedBy, reason };
-        });
-    } catch (error) {
-      if (!signal.aborted) log.warn({ error }, 'cannot check which sites are down; retrying');
-    } finally {
-      this.#isReading = false;
-    }
+  #outagesOf({ outages, problems }: ProblemList): Outage[] {
+    const known = new Map(this.#facts.outages.map((outage) => [outage.key, outage]));
+    const byKey = new Map(problems.map((problem) => [problem.key, problem]));
+    return outages.map((site) => {
+      const cause = byKey.get(site.causedBy);
+      const outage = outageOf(site, cause);
+      // While the tasks start, the problem that stopped them is no longer listed.
+      const isStarting = cause === undefined || cause.code === 'not-ready';
+      const { causedBy, reason } = (isStarting && known.get(site.key)) || outage;
+      return { ...outage, causedBy, reason };
+    });
   }
 }

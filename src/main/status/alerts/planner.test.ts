@@ -5,7 +5,7 @@ import { Random } from '../../../shared/kit/random.ts';
 import { classOf, PROBLEM_CODES } from '../../../shared/model/monitoring/problems.ts';
 import { durationOf, timestampOf } from '../../../shared/model/time.ts';
 import { Alert, type AlertMessage, AlertState } from '../../../shared/wire/gen/alerts.ts';
-import { Problem } from '../../../shared/wire/gen/problems.ts';
+import { Problem, SiteOutage } from '../../../shared/wire/gen/problems.ts';
 import type { Outage } from './core/outage.ts';
 import { FLAP_HOLD_MAX_MS, GIVE_UP_MS, Planner, timingOf } from './core/planner.ts';
 import { delivered, dropped, failed, OPEN_MAX, queued } from './core/state.ts';
@@ -215,7 +215,7 @@ test('[ALR13] the cause of an outage is urgent, also for an alert that sends onl
   const world = new World({ only: ['node-down'] });
   world.add('node', { code: 'node-down' });
   const outage = Problem.create({ key: 'outage', code: 'outage', causedBy: 'node' });
-  world.outages = [{ ...outage, addresses: [], next: '' }];
+  world.outages = [{ ...outage, addresses: [], next: '', site: SiteOutage.create() }];
   world.run(45_000);
   assert.deepEqual(world.changes, [['+node']]);
 });
@@ -227,7 +227,7 @@ test('[ALR14] nothing of a stack is resolved while it is down', () => {
   world.problems.clear();
   world.run(20_000);
   const outage = Problem.create({ key: 'outage', code: 'outage', stack: 'shop' });
-  world.outages = [{ ...outage, addresses: [], next: '' }];
+  world.outages = [{ ...outage, addresses: [], next: '', site: SiteOutage.create() }];
   world.run(10 * MINUTE);
   assert.deepEqual(world.changes.slice(1).flat().toSorted(), ['+outage', '-blog']);
   assert.deepEqual(
@@ -248,7 +248,7 @@ test('[ALR13] an older cause waits for its outage, unless the alert does not sen
     world.add('a');
     world.run(MINUTE);
     const outage = Problem.create({ key: 'o', code: 'outage', name: 'shop', causedBy: 'a' });
-    world.outages = [{ ...outage, addresses: [], next: '' }];
+    world.outages = [{ ...outage, addresses: [], next: '', site: SiteOutage.create() }];
     world.run(50_000);
     assert.deepEqual(world.changes, expected);
   }
@@ -262,7 +262,7 @@ test('[ALR13] short outages add up only if they have the same cause', () => {
     const world = new World();
     for (const causedBy of ['a', second]) {
       const outage = Problem.create({ key: 'o', code: 'outage', causedBy });
-      world.outages = [{ ...outage, addresses: [], next: '' }];
+      world.outages = [{ ...outage, addresses: [], next: '', site: SiteOutage.create() }];
       world.run(20_000);
       world.outages = [];
       world.run(25_000);

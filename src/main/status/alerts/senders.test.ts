@@ -33,9 +33,7 @@ async function secondsToRecovery(state: NodeStatusState, warnings: string[]): Pr
     return new DisposableStack();
   };
   const term = { store, env, log: silentLog, signal: new AbortController().signal };
-  using sender = new LeaderSender(term, { subscribe, conditions: () => assert.fail() }, () =>
-    assert.fail(),
-  );
+  using sender = new LeaderSender(term, { subscribe }, () => assert.fail());
   for (; seconds < 1000; seconds += 1) {
     sender.tick([entry]);
     if (store.head((view) => stateOf(view, entry.id)).pending !== undefined) break;
@@ -66,7 +64,7 @@ async function sentAfter(change: (tx: Transaction) => void, problems: { key: str
   const types = new Set<string>();
   const send: Send = async (_, { type }) => void types.add(type);
   const term = { store, env, log: silentLog, signal: new AbortController().signal };
-  using sender = new LeaderSender(term, { subscribe, conditions: () => assert.fail() }, send);
+  using sender = new LeaderSender(term, { subscribe }, send);
   for (; seconds < 300; seconds += 1) {
     sender.tick([entry]);
     await nextTurn();

@@ -78,7 +78,7 @@ export class LeaderSender implements Disposable {
     const { store, env, log } = term;
     this.#term = term;
     this.#startedMs = env.nowMs();
-    this.#impact = new Impact(term, problems);
+    this.#impact = new Impact(term);
     this.#channels = new Channels(
       ({ id, alert }, removed) =>
         new Channel({
@@ -101,7 +101,7 @@ export class LeaderSender implements Disposable {
     if (list === undefined || list.stale) return;
     this.#isSettled ||= this.#knowsEnough(list);
     const { problems } = list;
-    const impact = this.#impact.of(problems);
+    const impact = this.#impact.of(list);
     const allowed = this.#term.store.view(areHeartbeatsHeld) ? withoutHeartbeats(entries) : entries;
     this.#channels.tick(allowed, { problems, ...impact, isComplete: this.#isSettled });
   }

@@ -13,6 +13,8 @@ import { listConditions } from './conditions/list.ts';
 import type { ProblemsContext } from './context.ts';
 import type { ConditionsRequest, ProblemFeed } from './feed.ts';
 import { QuorumSource } from './nodes/quorum.ts';
+import { isFault, Outages } from './outages/outages.ts';
+import { Readiness } from './outages/readiness.ts';
 import type { ProblemSource, SourceReport } from './source.ts';
 import { TrackedSource } from './tracked-source.ts';
 import { hasOnlyTasks } from '../../cluster/store/interest.ts';
@@ -41,23 +43,36 @@ export class ProblemTracker implements ProblemFeed, Disposable {
   readonly #quorum: QuorumSource;
   readonly #trackedQuorum: TrackedSource;
   readonly #sources: readonly TrackedSource[];
+  readonly #outages: Outages;
+  /** It depends on the other sources, so a list reads it after them. */
+  readonly #trackedOutages: TrackedSource;
   readonly #subscribers = new Set<Subscriber>();
   readonly #cleanup = new DisposableStack();
-  /** All problems in order; undefined after a change. */
-  #sorted: readonly Problem[] | undefined;
+  /** Of all stacks, in order; undefined after a change. */
+  #all: Pick<ProblemList, 'problems' | 'outages'> | undefined;
   #hasNews = false;
 
-  constructor(context: ProblemsContext, sources: readonly ProblemSource[]) {
+  constructor(context: ProblemsContext, given: readonly ProblemSource[]) {
     this.#context = context;
+    const onChange = (): void => this.#invalidate();
     const track = (source: ProblemSource): TrackedSource =>
-      new TrackedSource(source, context, () => this.#invalidate());
+      new TrackedSource(source, context, onChange);
+    const readiness = new Readiness(context, onChange);
+    const sources: readonly ProblemSource[] = [...given, readiness];
+    this.#outages = new Outages(context, {
+      readiness,
+      faults: () => this.#faults(),
+      conditions: (request) => this.conditions(request),
+      onChange,
+    });
+    this.#trackedOutages = track(this.#outages);
     this.#quorum = new QuorumSource(context);
     this.#trackedQuorum = track(this.#quorum);
     this.#sources = sources.map(track);
     this.#cleanup.defer(
       context.store.watch(({ changes }) => {
         // Causes also depend on which tasks serve.
-        if (this.#sorted?.length !== 0) this.#invalidate();
+        if (this.#all?.problems.length !== 0 || this.#all.outages.length > 0) this.#invalidate();
         const isOnlyTasks = hasOnlyTasks(changes);
         for (const source of sources) {
           if (!isOnlyTasks || source.ignoresTasks !== true) source.onChanges?.(changes);
@@ -76,14 +91,13 @@ export class ProblemTracker implements ProblemFeed, Disposable {
     await this.#quorum.check();
     const sources = [this.#trackedQuorum, ...this.#sourcesFor(stack)];
     await Promise.all(sources.filter(this.#canRead).map((each) => each.current()));
+    if (this.#canRead(this.#trackedOutages)) await this.#trackedOutages.current();
     return this.#current(stack);
   }
 
   async conditions(request: ConditionsRequest): Promise<ServiceConditionList> {
     await this.#quorum.check();
-    const sources = this.#sources.filter(
-      ({ source }) => source.hasStacks === true && source.notInConditions !== true,
-    );
+    const sources = this.#conditionSources();
     const problems = async (): Promise<SourceReport> => {
       await Promise.all(sources.filter(this.#canRead).map((each) => each.current()));
       return {
@@ -102,8 +116,18 @@ export class ProblemTracker implements ProblemFeed, Disposable {
   }
 
   #invalidate(): void {
-    this.#sorted = undefined;
+    this.#all = undefined;
     this.#hasNews = true;
+  }
+
+  #conditionSources(): readonly TrackedSource[] {
+    return this.#sources.filter(
+      ({ source }) => source.hasStacks === true && source.notInConditions !== true,
+    );
+  }
+
+  #faults(): Problem[] {
+    return this.#conditionSources().flatMap(({ problems }) => problems.filter(isFault));
   }
 
   #sourcesFor(stack: string): readonly TrackedSource[] {
@@ -116,7 +140,7 @@ export class ProblemTracker implements ProblemFeed, Disposable {
   #tick(): void {
     const isWatched = this.#subscribers.size > 0;
     if (isWatched) this.#quorum.poll();
-    for (const each of [this.#trackedQuorum, ...this.#sources]) {
+    for (const each of [this.#trackedQuorum, ...this.#sources, this.#trackedOutages]) {
       const isWanted = isWatched || each.source.pollMs === undefined;
       if (isWanted && !each.isReading && this.#canRead(each)) {
         void each.refresh().then(() => this.#publish());
@@ -145,15 +169,22 @@ export class ProblemTracker implements ProblemFeed, Disposable {
   }
 
   #current(stack: string): ProblemList {
-    this.#sorted ??= this.#context.store.view((view) => {
-      const all = [this.#trackedQuorum, ...this.#sources].flatMap(({ problems }) => problems);
-      const sorted = distinct(all).toSorted((a, b) => outagesFirst(a, b) || oldestFirst(a, b));
-      return withCauses(view, sorted);
-    });
+    const { problems, outages } = (this.#all ??= this.#context.store.view((view) => {
+      const all = [this.#trackedQuorum, ...this.#sources].flatMap((each) => each.problems);
+      const explained = new Set(this.#faults().map(({ objectId }) => objectId));
+      const sorted = distinct(all)
+        .filter(({ code, objectId }) => code !== 'not-ready' || !explained.has(objectId))
+        .toSorted((a, b) => outagesFirst(a, b) || oldestFirst(a, b));
+      return { problems: withCauses(view, sorted), outages: this.#outages.of(view, sorted) };
+    }));
+    const isWanted = (each: { readonly stack: string }): boolean => each.stack === stack;
     return {
-      problems: stack === '' ? this.#sorted : this.#sorted.filter((each) => each.stack === stack),
+      problems: stack === '' ? problems : problems.filter(isWanted),
+      outages: stack === '' ? outages : outages.filter(isWanted),
       stale: this.#trackedQuorum.problems.length > 0,
-      warnings: this.#sourcesFor(stack).flatMap(({ warnings }) => warnings),
+      warnings: [...this.#sourcesFor(stack), this.#trackedOutages].flatMap(
+        ({ warnings }) => warnings,
+      ),
     };
   }
 }

@@ -43,6 +43,7 @@ const CLASSES = {
   unhealthy: URGENT,
   waiting: SYMPTOM,
   stopped: SYMPTOM,
+  'not-ready': { ...SYMPTOM, effect: 'none' },
   'update-paused': SYMPTOM,
   'rolled-back': { ...STANDING, effect: 'none', rank: 'last', isOfDeploy: true },
   'release-failed': { ...ORDINARY, rank: 'last', isOfDeploy: true },

@@ -1,5 +1,5 @@
 /** An outage is an entry of alerts only. It tells what the listed problems mean for visitors. */
-import type { Problem } from '../../../../shared/wire/gen/problems.ts';
+import type { Problem, SiteOutage } from '../../../../shared/wire/gen/problems.ts';
 
 export const OUTAGE = 'outage';
 
@@ -9,6 +9,8 @@ export type Outage = Problem & {
   readonly addresses: readonly string[];
   /** What happens next, in words. */
   readonly next: string;
+  /** As `skein problems` and the console get it, with each address and service. */
+  readonly site: SiteOutage;
 };
 
 export const isOutage = ({ code }: { readonly code: string }): boolean => code === OUTAGE;
