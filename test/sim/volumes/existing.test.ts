@@ -75,7 +75,12 @@ class Lab extends MovingCluster {
     return this.stage.store.view((view) => {
       const volume = listVolumes(view, () => undefined).find(({ name }) => name === 'data')!;
       const mounts = serviceMounts(view).get('data') ?? [];
-      return splitOf(view, volume, mounts, this.nodes.named('data'))?.problem ?? '';
+      return (
+        splitOf(view, volume, mounts, {
+          reports: this.nodes.named('data'),
+          nowMs: this.stage.nowMs(),
+        })?.problem ?? ''
+      );
     });
   }
 

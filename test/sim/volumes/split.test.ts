@@ -6,11 +6,13 @@ import { volumeRecords } from '../../../src/main/workloads/volumes/stored.ts';
 import { RUNTIME_PLUGIN } from '../../../src/shared/model/nodes/plugins.ts';
 import { parseMode } from '../../../src/shared/model/data/volumes.ts';
 import { shellWords } from '../../../src/shared/spec/syntax/words.ts';
+import { NodeSpecAvailability } from '../../../src/shared/wire/gen/specs.ts';
 import { MountType, NodeDescription } from '../../../src/shared/wire/gen/types.ts';
 import { alone } from '../leader/alone.ts';
 import { EPOCH_MS, World } from '../world.ts';
 import { type Options, VolumeCluster } from './cluster.ts';
-import { listedVolumes, splitProblems } from './status.ts';
+import { MovingCluster } from './moving-cluster.ts';
+import { holdersNow, listedVolumes, splitProblems } from './status.ts';
 
 const STACK = { 'com.docker.stack.namespace': 'shop' };
 
@@ -171,3 +173,21 @@ test('[SPLIT5] writers that keep their own volumes after a constraint was remove
   await deploy('worker', { replicas: 1 });
   assert.deepEqual([await problems(), hosts(), cluster.runsOn('worker').length], [[], 1, 1]);
 });
+
+for (const lagS of [0, 3, 60]) {
+  test(`[SPLIT1] a drain splits no data if reports are ${lagS}s old, and a later volume on its source does`, async () => {
+    const cluster = await MovingCluster.withDb({ serviceLabels: STACK });
+    const { engine } = cluster.home();
+    const reports: (readonly string[])[] = [];
+    await cluster.setNode(engine.id, { availability: NodeSpecAvailability.DRAIN });
+    for (let second = 0; second < 200; second += 1) {
+      await cluster.pass(1);
+      reports.push(holdersNow(cluster, 'data'));
+      const late = reports.at(-1 - lagS) ?? [engine.id];
+      assert.deepEqual(await splitProblems(cluster, () => late), [], `after ${second}s`);
+    }
+    assert.notEqual(cluster.home().engine, engine);
+    engine.volumes.set('data', 'other');
+    assert.equal((await splitProblems(cluster)).length, 1);
+  });
+}

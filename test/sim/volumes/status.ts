@@ -11,20 +11,34 @@ import {
 } from '../../../src/shared/wire/gen/volumes.ts';
 import type { VolumeCluster } from './cluster.ts';
 
-export const listedVolumes = ({ stage, engines }: VolumeCluster): readonly NamedVolume[] =>
-  stage.store.view((view) =>
+/** The IDs of the nodes that report a volume of this name. */
+type HoldersOf = (name: string) => readonly string[];
+
+export const holdersNow = ({ engines }: VolumeCluster, name: string): readonly string[] =>
+  engines.flatMap(({ id, volumes }) => (volumes.has(name) ? id : []));
+
+export const listedVolumes = (
+  cluster: VolumeCluster,
+  holdersOf: HoldersOf = (name) => holdersNow(cluster, name),
+): readonly NamedVolume[] =>
+  cluster.stage.store.view((view) =>
     listVolumes(view, () => undefined).map((volume) => {
       const { name } = volume;
       const report = ReportedVolume.create({ name, isLocal: true, stack: 'shop' });
-      const holders = engines.filter((engine) => engine.volumes.has(name));
-      const reports = new Map(holders.map(({ id }) => [id, report]));
+      const reports = new Map(holdersOf(name).map((id) => [id, report]));
       const mounts = serviceMounts(view).get(name) ?? [];
-      return { ...volume, split: splitOf(view, volume, mounts, reports) };
+      return {
+        ...volume,
+        split: splitOf(view, volume, mounts, { reports, nowMs: cluster.stage.nowMs() }),
+      };
     }),
   );
 
-export async function splitProblems(cluster: VolumeCluster): Promise<readonly Found[]> {
-  const response = ListNamedVolumesResponse.create({ volumes: listedVolumes(cluster) });
+export async function splitProblems(
+  cluster: VolumeCluster,
+  holdersOf?: HoldersOf,
+): Promise<readonly Found[]> {
+  const response = ListNamedVolumesResponse.create({ volumes: listedVolumes(cluster, holdersOf) });
   const source = splitData({
     store: cluster.stage.store,
     call: ({ write }) => write(ListNamedVolumesResponse.encode(response)),

@@ -3,6 +3,7 @@ import { nodeNames, skeinCommand } from '../../../shared/client/diagnosis/diagno
 import { constraintTest } from '../../../shared/model/placement/constraints.ts';
 import { GROUP_LABEL } from '../../../shared/model/data/data-groups.ts';
 import { concurrencyOf, keepsReplicasApart } from '../../../shared/model/data/data-sharing.ts';
+import { millisOf } from '../../../shared/model/time.ts';
 import { declaringStackOf } from '../../../shared/stack/labels.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import { VolumeMode, type VolumePlace } from '../../../shared/wire/gen/volume_records.ts';
@@ -15,6 +16,12 @@ import { placedTasks, type ServiceMount, taskMounts } from './mounts.ts';
 import { placeOf, volumeRecords } from './stored.ts';
 import { strayReaders, type Strays } from './stray-readers.ts';
 import { gatherCommands } from '../../../shared/client/consequences/fixes.ts';
+
+/** For how long after a move its source may still report the volume: it sets the data aside, and sizes are up to a minute old. */
+const STALE_REPORT_MS = 120_000;
+
+/** The volumes of one name by node ID, as the leader knows them at this time. */
+type Reported = { readonly reports: ReadonlyMap<string, ReportedVolume>; readonly nowMs: number };
 
 /** The volume of one name on a host. */
 type Part = { readonly node: Node; readonly users: Set<string>; report?: ReportedVolume };
@@ -32,7 +39,7 @@ function partsOf(
   view: View,
   { name, record, usedBy }: NamedVolume,
   mounts: readonly ServiceMount[],
-  reports: ReadonlyMap<string, ReportedVolume>,
+  { reports, nowMs }: Reported,
 ): readonly Part[] {
   const parts = new Map<string, Part>();
   const partOn = (nodeId = ''): Part | undefined => {
@@ -58,9 +65,11 @@ function partsOf(
   // These have data that a user has given up, or that another problem or list names.
   const known = new Set(
     records
-      .flatMap(({ formerHomes, setAside }) => [
-        ...formerHomes.filter(({ nodeId }) =>
-          setAside.every(({ place }) => place?.nodeId !== nodeId),
+      .flatMap(({ formerHomes, setAside, since }) => [
+        ...formerHomes.filter(
+          ({ nodeId }) =>
+            nowMs - millisOf(since) < STALE_REPORT_MS ||
+            setAside.every(({ place }) => place?.nodeId !== nodeId),
         ),
         ...setAside.flatMap(({ pending, place }) => (pending ? [place] : [])),
       ])
@@ -182,19 +191,18 @@ function ofReaders(
   return { volumes, problem, command: commands.join(' && ') };
 }
 
-/** @param reports the volumes of this name, by node ID */
 export function splitOf(
   view: View,
   volume: NamedVolume,
   mounts: readonly ServiceMount[],
-  reports: ReadonlyMap<string, ReportedVolume>,
+  { reports, nowMs }: Reported,
 ): VolumeSplit | undefined {
   const { record, writtenMode } = volume;
   if (writtenMode === VolumeMode.PER_NODE) return ofHandMade(view, volume, reports);
   if (record?.operation || record?.unconfirmed) return undefined;
   if (reports.values().some(({ isLocal }) => !isLocal)) return undefined;
   const fixed = mounts.filter(({ name, mount }) => name === mount.source && !name.includes('{{'));
-  const parts = partsOf(view, volume, fixed, reports);
+  const parts = partsOf(view, volume, fixed, { reports, nowMs });
   const hasUsers = parts.some(({ users }) => users.size > 0);
   const ofStrays = hasUsers
     ? undefined
