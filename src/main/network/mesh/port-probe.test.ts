@@ -93,6 +93,26 @@ test('[PRB87] an unused port is a problem after the start timeout', async () => 
   assert.equal(await host.after(115_000), 'open 80; closed 443,444 isLasting');
 });
 
+test('[PRB85] a published range may be closed while another port listens', async () => {
+  const host = new Host();
+  const range = [21_100, 21_101, 21_102].map((port) => ({ targetPort: port, publishedPort: port }));
+  host.listeners = on('0.0.0.0', 21, 21_101);
+  host.start([{ targetPort: 21, publishedPort: 2121 }, ...range]);
+  assert.equal(await host.after(1000), 'open 21,21101');
+  host.listeners = on('0.0.0.0', 21);
+  assert.equal(await host.after(400_000), 'open 21');
+  host.listeners = [...on('0.0.0.0', 21), ...on('127.0.0.1', 21_100)];
+  assert.equal(await host.after(11_000), 'open 21; closed 21100 127.0.0.1');
+  host.listeners = on('0.0.0.0', 21);
+  host.probe.setRouted([EdgeService.create({ id: 'web', ports: [{ target: 21_102 }] })]);
+  assert.equal(await host.after(1000), 'open 21; closed 21102');
+  host.listeners = [];
+  assert.equal(
+    await host.after(60_000),
+    'closed 21 wasOpen isLasting; closed 21100,21101,21102 isLasting',
+  );
+});
+
 test('[PRB85] a listener counts only on an address at which the task is reached', async () => {
   const hostMode = { targetPort: 80, publishMode: PortConfigPublishMode.HOST };
   const hostNetwork = { host: '127.0.0.1', mapped: [] };

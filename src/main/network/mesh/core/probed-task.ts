@@ -6,7 +6,11 @@ import { startTimeoutMsOf } from '../../../../shared/model/readiness.ts';
 import type { EdgeService } from '../../../../shared/wire/gen/edge.ts';
 import type { Task } from '../../../../shared/wire/gen/objects.ts';
 import type { ClosedPorts, ProbeResult } from '../../../../shared/wire/gen/routes.ts';
-import { PortConfigProtocol, PortConfigPublishMode } from '../../../../shared/wire/gen/types.ts';
+import {
+  type PortConfig,
+  PortConfigProtocol,
+  PortConfigPublishMode,
+} from '../../../../shared/wire/gen/types.ts';
 
 /** How long a port may be closed before that is a problem. One that was never open also has the start timeout. */
 const GRACE_MS = 30_000;
@@ -18,6 +22,8 @@ export type ProbedPort = {
   readonly port: number;
   /** Published in host mode, so Skein does not connect to it, and does not know the address. */
   readonly isHostMode: boolean;
+  /** In a published range and without a route. A program may open it only for a transfer, as passive FTP does. */
+  readonly isOptional: boolean;
 };
 
 type PortState = {
@@ -30,6 +36,18 @@ const isLocal = (host: string): boolean => host === '[::1]' || isLoopback(host);
 function accepts({ host, isV6Only }: Listener, wanted: ProbedPort): boolean {
   if (wanted.isHostMode) return isLocal(wanted.host) || !isLocal(host);
   return host === '0.0.0.0' || host === wanted.host || (host === '[::]' && isV6Only !== true);
+}
+
+/** A spec stores a range as single ports, so adjacent ports that lead to adjacent targets count as one. */
+function targetsInRanges(ports: readonly PortConfig[]): ReadonlySet<number> {
+  const targets = new Map(
+    ports.map(({ publishedPort, targetPort }) => [publishedPort, targetPort]),
+  );
+  return new Set(
+    ports.flatMap(({ publishedPort, targetPort }) =>
+      targets.get(publishedPort + 1) === targetPort + 1 ? [targetPort, targetPort + 1] : [],
+    ),
+  );
 }
 
 export type ProbedTaskOptions = {
@@ -49,6 +67,7 @@ export class ProbedTask {
   readonly #isContainer: boolean;
   /** By target port: whether it is published only in host mode. */
   readonly #published = new Map<number, boolean>();
+  readonly #inRanges: ReadonlySet<number>;
   readonly #runningSinceMs: number;
   readonly #startsUntilMs: number;
   /** By target port. Undefined before the first check. */
@@ -64,9 +83,12 @@ export class ProbedTask {
     // A timeout of zero turns off the wait for the ports, and does not say that the start is quick.
     const timeoutMs = startTimeoutMsOf(task.serviceAnnotations.labels) || startTimeoutMsOf({});
     this.#startsUntilMs = runningSinceMs + timeoutMs;
-    for (const { protocol, targetPort, publishMode } of task.endpoint?.ports ?? []) {
-      if (protocol !== PortConfigProtocol.TCP || this.#published.get(targetPort) === false)
-        continue;
+    const tcp = (task.endpoint?.ports ?? []).filter(
+      ({ protocol }) => protocol === PortConfigProtocol.TCP,
+    );
+    this.#inRanges = targetsInRanges(tcp);
+    for (const { targetPort, publishMode } of tcp) {
+      if (this.#published.get(targetPort) === false) continue;
       this.#published.set(targetPort, publishMode === PortConfigPublishMode.HOST);
     }
     this.setRouted(undefined);
@@ -77,7 +99,7 @@ export class ProbedTask {
     const ports = new Map(
       Array.from(this.#published, ([target, isHostMode]) => [
         target,
-        this.#place(target, target, isHostMode),
+        { ...this.#place(target, target, isHostMode), isOptional: this.#inRanges.has(target) },
       ]),
     );
     for (const { target } of service?.ports ?? []) {
@@ -99,6 +121,7 @@ export class ProbedTask {
       host: mapped?.host ?? this.#address.host,
       port: mapped?.port ?? own,
       isHostMode,
+      isOptional: false,
     };
   }
 
@@ -118,6 +141,10 @@ export class ProbedTask {
         const closed = { sinceMs: old?.closed?.sinceMs ?? newSinceMs, onlyOn };
         states.set(wanted.target, { wasOpen: old?.wasOpen === true, closed });
       }
+    }
+    if (states.values().some(({ closed }) => closed === undefined)) {
+      for (const { target, isOptional } of this.ports)
+        if (isOptional && states.get(target)?.closed?.onlyOn === '') states.delete(target);
     }
     this.#states = states;
   }
