@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { VolumeProblems } from '../../../src/main/status/problems/data/volumes.ts';
 import type { Found } from '../../../src/main/status/problems/source.ts';
+import { millisOf } from '../../../src/shared/model/time.ts';
 import { MovingCluster } from './moving-cluster.ts';
 
 const ALERT_DELAY_MS = 120_000;
@@ -47,6 +48,23 @@ for (const victim of ['home', 'standby'] as const) {
   });
 }
 
+for (const victim of ['home', 'standby'] as const) {
+  test(`[PRB14] a copy that a restart of the ${victim}'s daemon has cut is not listed`, async () => {
+    const cluster = await withCopy();
+    await cluster.until('a copy begins', () => cluster.record().copyRun !== undefined);
+    const [home, standby = assert.fail()] = [cluster.home(), ...cluster.others()];
+    const [restarted, peer] = victim === 'home' ? [home, standby] : [standby, home];
+    peer.failure = () => 'connection reset';
+    await cluster.until('the copy fails', () => cluster.record().copyFailure !== undefined);
+    peer.failure = () => undefined;
+    restarted.revive();
+    await cluster.until('the next attempt succeeds', () => {
+      assert.equal(copyFailed(cluster), undefined);
+      return cluster.record().copyFailure === undefined;
+    });
+  });
+}
+
 /** A node's new abilities arrive with its next session. */
 async function setRsync(cluster: MovingCluster, hasRsync: boolean): Promise<void> {
   const home = cluster.home();
@@ -80,8 +98,8 @@ test("[PRB21] a failure ends with the removal of the volume's node", async () =>
 test('[PRB20] a copy that keeps failing reaches the delay of an alert, across an election', async () => {
   const cluster = await withCopy();
   cluster.home().failure = () => 'input/output error';
-  await cluster.until('the copy fails', () => copyFailed(cluster) !== undefined);
-  const { sinceMs } = copyFailed(cluster) ?? assert.fail();
+  await cluster.until('the copy fails', () => cluster.record().copyFailure !== undefined);
+  const sinceMs = millisOf(cluster.record().copyFailure?.since);
   assert.equal(await evidenceMs(cluster, 30), 0);
   cluster.stage.begin();
   assert.ok((await evidenceMs(cluster, 170)) >= ALERT_DELAY_MS);

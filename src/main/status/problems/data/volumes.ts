@@ -138,7 +138,9 @@ function* ofCopies(view: View, { value: record }: Volume, nowMs: number): Iterab
     const isRetried =
       !isCopyObstacle(failure) && record.standbys.some(({ failingSince }) => failingSince);
     const lastSeenMs = isRetried ? millisOf(failure.at) : undefined;
-    yield { code: 'copy-failed', sinceMs, lastSeenMs, reason: failureText(failure), command };
+    // The restart of either node cuts an attempt, and the next one follows within a minute.
+    if (!isRetried || failure.count > 1)
+      yield { code: 'copy-failed', sinceMs, lastSeenMs, reason: failureText(failure), command };
   }
   const capturedAt = newestCopyOf(record)?.capturedAt;
   const lastMs = capturedAt && hostDate(capturedAt).getTime();
