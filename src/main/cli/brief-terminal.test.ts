@@ -95,7 +95,17 @@ test('a long plan is summarised, but names every removal and keeps every sentenc
   ]);
   assert.match(
     text,
-    /^.* 22 more\nupdate service paused\n {4}resume.*\nremove .* s29\n.* env;.*\n$/,
+    /^.* 22 more\nupdate service paused\n {4}resume.*\nremove .* s29\nVariables to add: s0, .* s29, A\n.* env;.*\n$/,
+  );
+});
+
+test('[MNG105] a summarised plan names each variable that changes once', () => {
+  const changes = ['a', 'b', 'c'].map((name) =>
+    update(name, `replicas: 1 -> ${name}`, 'env: change API_KEY', `env: remove OLD_${name}`),
+  );
+  assert.match(
+    briefPlanOf(changes),
+    /^update service a, b, c\nVariables to change: API_KEY\nVariables to remove: OLD_a, OLD_b, OLD_c\nThe/,
   );
 });
 

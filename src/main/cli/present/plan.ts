@@ -20,7 +20,7 @@ export const planOf = (changes: readonly Change[]): string =>
   );
 
 const NAMES_SHOWN = 8;
-/** Above so many lines, the updates of services name only the keys that change. */
+/** Above so many lines, the updates of services name only the keys and variables that change. */
 const UPDATE_LINES_MAX = 6;
 
 /** Such as `a, b and 3 more`. */
@@ -51,9 +51,8 @@ export function briefPlanOf(
   const updates = alike.filter(isUpdate);
   if (updates.flatMap((each) => ['', ...withoutOrder(each)]).length <= UPDATE_LINES_MAX)
     return planOf(alike);
-  const keys = new Set(
-    shown.filter(mayShorten).flatMap(({ details }) => details.flatMap((each) => keyOf(each) ?? [])),
-  );
+  const shortened = shown.filter(mayShorten).flatMap(({ details }) => details);
+  const keys = new Set(shortened.flatMap((each) => keyOf(each) ?? []));
   const withoutKeys = shown.map((each) =>
     mayShorten(each)
       ? { ...each, details: each.details.filter((text) => keyOf(text) === undefined) }
@@ -63,7 +62,20 @@ export function briefPlanOf(
     ? '--dry-run shows the details before a rollback'
     : '"skein stack diff" shows the details before a deploy';
   const summary = `The updates change ${namesText([...keys])}; ${preview}`;
-  return planOf(grouped(withoutKeys)) + printedLines(keys.size === 0 ? [] : [summary]);
+  return (
+    planOf(grouped(withoutKeys)) +
+    printedLines(keys.size === 0 ? [] : [...variableLines(shortened), summary])
+  );
+}
+
+/** Such as `Variables to change: A, B`, from details such as `env: change A`. */
+function variableLines(details: readonly string[]): readonly string[] {
+  const byVerb = new Map<string, Set<string>>();
+  for (const detail of details) {
+    const [, verb, name = ''] = /^env: (add|change|remove|unset) (.*)/s.exec(detail) ?? [];
+    if (verb !== undefined) byVerb.getOrInsert(verb, new Set()).add(name);
+  }
+  return [...byVerb].map(([verb, names]) => `Variables to ${verb}: ${[...names].join(', ')}`);
 }
 
 type Detailed = Change & { readonly details: readonly string[]; readonly isDatabase: boolean };
