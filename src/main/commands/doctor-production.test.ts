@@ -229,7 +229,7 @@ test('a volume that binds a directory is lost with its host, and its constraint 
   await using cluster = await openCluster();
   const mount =
     'source=cal,target=/data,volume-driver=local,volume-opt=o=bind,volume-opt=device=/srv/cal';
-  await cluster.service('cal', `--constraint node.hostname==b --mount ${mount}`, 'b');
+  await cluster.service('cal', `-p 5232:5232 --constraint node.hostname==b --mount ${mount}`, 'b');
   assert.deepEqual(await cluster.codes(), ['data-loss bind-mount', 'outage single-replica']);
   assert.match((await cluster.find('single-replica')).advice ?? '', /^Keep it on this host/);
 });
@@ -264,11 +264,29 @@ test("a stack's service whose replicas do not share their data is named, with th
   assert.match((await cluster.find('single-host')).advice ?? '', /host of directory \/srv\/up/);
 });
 
+test('a single worker is no outage and gets no second replica, unless a server needs it', async () => {
+  await using cluster = await openCluster();
+  await cluster.service('api', '', 'b');
+  await cluster.service('web', '-p 8080:80 --label com.skein.depends-on.api=started', 'a', 'b');
+  await cluster.service('beat', '', 'b');
+  await cluster.service('tied', '--constraint node.hostname==b', 'b');
+  assert.deepEqual(
+    (await cluster.findings()).flatMap(({ code, name, severity, commands, compose }) =>
+      code === 'single-replica' ? [[name, severity, commands, compose]] : [],
+    ),
+    [
+      ['api', 'outage', ['skein service scale api=2'], 'deploy: { replicas: 2 }'],
+      ['tied', 'risk', undefined, undefined],
+      ['beat', 'note', undefined, undefined],
+    ],
+  );
+});
+
 test('a service on one host gets the advice that fits it', async () => {
   await using cluster = await openCluster();
   await cluster.service('spread', '', 'a', 'b');
   await cluster.service('crowded', '', 'b', 'b');
-  await cluster.service('single', '', 'b');
+  await cluster.service('single', '-p 8080:80', 'b');
   await cluster.service('tied', '--constraint node.hostname==b', 'b');
   assert.deepEqual(
     (await cluster.findings()).map(({ text, commands }) => [text, commands]),

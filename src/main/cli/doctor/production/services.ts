@@ -14,6 +14,9 @@ import {
   protectionText,
   ANONYMOUS,
 } from '../../../../shared/model/data/node-data.ts';
+import { withDependencies } from '../../../../shared/model/depends-on.ts';
+import { declaresPort } from '../../../../shared/model/services/declared-ports.ts';
+import { isServer } from '../../../../shared/model/services/servers.ts';
 import { isStopped } from '../../../../shared/model/stopped.ts';
 import { volumeNameOf } from '../../../../shared/model/data/volume-names.ts';
 import { isSticky, localVolumesOf } from '../../../../shared/model/data/volumes.ts';
@@ -96,6 +99,12 @@ function spreadFix(service: Service, data: ServiceData | undefined): Fix {
   };
 }
 
+/** Whether clients are known to wait for it. The work of any other service, such as a worker or a scheduler, is only delayed. */
+function hasClients({ services }: Facts, service: Service): boolean {
+  const servers = services.filter(({ spec }) => isServer(spec));
+  return declaresPort(service.spec) || withDependencies(servers, services).has(service);
+}
+
 function* ofTasks(facts: Facts, service: Service, data: ServiceData | undefined): Iterable<Placed> {
   const { spec } = service;
   if (isJob(spec) || isStopped(spec) || replicasOf(service) === 0n) return;
@@ -132,9 +141,12 @@ function* ofTasks(facts: Facts, service: Service, data: ServiceData | undefined)
     !(data?.stays && data.directories.length > 0) &&
     (data?.stateFiles.length ?? 0) === 0 &&
     spec.task.restart?.condition !== RestartPolicyRestartCondition.NONE;
+  // A second scheduler would run everything twice.
+  const isWorker = replicasOf(service) === 1n && !hasClients(facts, service);
+  const workerSeverity = isReplaced ? 'note' : 'risk';
   yield {
     code: replicasOf(service) === 1n ? 'single-replica' : 'single-host',
-    severity: 'outage',
+    severity: isWorker ? workerSeverity : 'outage',
     hosts,
     text: `service ${name} ${isReplaced ? 'is down until it has started on another host' : 'stays down'}`,
     ...(localWrites(service, data).some(isBoundVolume)
@@ -142,7 +154,7 @@ function* ofTasks(facts: Facts, service: Service, data: ServiceData | undefined)
           advice:
             'Keep it on this host until its data is in a volume without driver options, or on shared storage',
         }
-      : (lack ?? spreadFix(service, data))),
+      : (lack ?? (isWorker ? {} : spreadFix(service, data)))),
   };
 }
 
