@@ -17,6 +17,10 @@ export type Trial = 'true' | 'passed';
 export const isOnTrial = (value: string | undefined): boolean =>
   value !== undefined && value !== 'passed';
 
+/** A trial lasts one interval of the health check. There is none if that is more than a start may take. */
+export const fitsTrial = (intervalMs: number, startTimeoutMs: number): boolean =>
+  intervalMs <= startTimeoutMs;
+
 /** A task that listens on more ports is not waited for. */
 export const SUCCESSION_PORTS_MAX = 64;
 

@@ -175,6 +175,23 @@ test('[DOC121] [DOC176] early checks begin when the container listens, and their
     assert.equal(other.judge('starting'), 'starting');
 });
 
+test('[DOC121] [DOC176] an interval above the start timeout delays no good task, and passes no bad one', async (t) => {
+  const rare = { ...NEW, intervalS: 900, isTrial: true, seen: 'starting' };
+  const worker = { ...rare, listens: async () => false };
+  const failed = Promise.withResolvers<void>();
+  let failures = 0;
+  const bad = await open(t, rare, () => ((failures += 1) > 1 && failed.resolve(), 1));
+  const young = await open(t, worker, () => 0);
+  const good = [
+    await open(t, rare, () => 0),
+    await open(t, { ...worker, startTimeoutS: 0.5 }, () => 0),
+  ];
+  for (const { health, judge } of good)
+    while (judge('starting') === 'starting') await health.changed();
+  await failed.promise;
+  assert.deepEqual([bad.judge('starting'), young.judge('starting')], ['starting', 'starting']);
+});
+
 test("[DOC121] only Docker's failures after an early success count", async (t) => {
   const statuses = [1, 3].map(async (failures) => {
     const { health, judge, Log } = await open(t, { ...NEW, failedS: [0, 0], streak: 2 + failures });

@@ -13,6 +13,7 @@ import { failureOfCommand } from '../../../../shared/host/docker/exec.ts';
 import { abortable } from '../../../../shared/kit/abortable.ts';
 import { singleLine } from '../../../../shared/kit/message-lines.ts';
 import { whyOf } from '../../../../shared/kit/why.ts';
+import { fitsTrial } from '../../../../shared/model/services/succession.ts';
 import { checkOf, Health, type HealthPast, type HealthTimes, withDefaults } from '../health.ts';
 import { acceptsClients, untilEarlySuccess } from './early-check.ts';
 import type { Inspected } from './named-container.ts';
@@ -119,7 +120,7 @@ export class ContainerHealth {
    * Takes each inspection, and returns its state with the true health status.
    *
    * @param startTimeoutMs the age up to which a container that was never healthy stays `starting`
-   * @param isTrial whether its first success must come from Docker's own checks
+   * @param isTrial whether its first success must come from Docker's own checks, if those are frequent enough
    */
   judge(found: Inspected, startTimeoutMs = 0, isTrial = false): State {
     const { State: state } = found;
@@ -131,11 +132,13 @@ export class ContainerHealth {
       if (
         this.#seen === 'starting' &&
         startTimeoutMs > 0 &&
-        !isTrial &&
+        !(
+          isTrial && fitsTrial(timesOf(found.Config.Healthcheck ?? {}).intervalMs, startTimeoutMs)
+        ) &&
         this.#early === undefined
       ) {
         this.#early = new AbortController();
-        void this.#checkEarly(found, this.#early.signal);
+        void this.#checkEarly(found, startTimeoutMs, this.#early.signal);
       }
       return { ...state, Health: { ...report, Status: this.#seen } };
     }
@@ -182,12 +185,13 @@ export class ContainerHealth {
     return this.#passedEarlyAtMs > Date.parse(StartedAt);
   }
 
-  async #checkEarly(found: Inspected, stopped: AbortSignal): Promise<void> {
+  async #checkEarly(found: Inspected, startTimeoutMs: number, stopped: AbortSignal): Promise<void> {
     const checked = this.#checked(found, stopped);
     if (checked === undefined) return;
     const times = timesOf(checked.config);
     const hasStartInterval = msOf(checked.config.StartInterval) > 0;
     const check = {
+      startTimeoutMs,
       ageMs: () => Date.now() - Date.parse(found.State.StartedAt),
       intervalMs: (ageMs: number) =>
         hasStartInterval && ageMs < times.startPeriodMs ? times.startIntervalMs : times.intervalMs,

@@ -14,6 +14,7 @@ export async function acceptsClients({ Id, State, HostConfig }: Inspected): Prom
 }
 
 type EarlyCheck = {
+  readonly startTimeoutMs: number;
   readonly ageMs: () => number;
   /** The time between Docker's checks at this age. */
   readonly intervalMs: (ageMs: number) => number;
@@ -23,14 +24,16 @@ type EarlyCheck = {
 
 /**
  * Resolves at the first success. The check waits for a port, because databases initialize themselves with a temporary
- * server that passes the usual checks, but that no client can reach.
+ * server that passes the usual checks, but that no client can reach. That wait ends at the start timeout, since a
+ * worker never listens.
  */
 export async function untilEarlySuccess(check: EarlyCheck, signal: AbortSignal): Promise<void> {
   for (let listens = false; ;) {
     const pauseMs = Math.max(PAUSE_MS_MIN, check.ageMs() * PAUSE_SHARE);
     await sleep(pauseMs, undefined, { signal });
     if (check.intervalMs(check.ageMs()) <= 2 * pauseMs) continue;
-    if (listens && (await check.passes())) return;
+    const isDue = listens || check.ageMs() >= check.startTimeoutMs;
+    if (isDue && (await check.passes())) return;
     listens ||= await check.listens();
   }
 }
