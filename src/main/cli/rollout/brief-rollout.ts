@@ -138,8 +138,8 @@ export class BriefRollout {
     const [first] = waiting;
     if (first === undefined) return 'Checking the services';
     const counts = waiting.map(([name, { ready, wanted }]) => `${name} (${ready}/${wanted} ready)`);
-    const { problem } = first[1];
-    return `Waiting for ${namesText(counts, WAITS_SHOWN)}${problem === '' ? '' : `: ${problem}`}`;
+    const cause = first[1].problem || (first[1].awaited ?? '');
+    return `Waiting for ${namesText(counts, WAITS_SHOWN)}${cause === '' ? '' : `: ${cause}`}`;
   }
 
   /** A release that answers with errors, or never becomes healthy, has no failed task. */

@@ -133,19 +133,20 @@ class Bars implements Progress {
   #draw(
     name: string,
     barWidth: number,
-    { ready, wanted, outcome, problem }: Judgement,
+    { ready, wanted, outcome, problem, awaited = '' }: Judgement,
   ): readonly string[] {
     const share = wanted === 0 ? 1 : Math.min(1, ready / wanted);
     const full = Math.round(share * barWidth);
     const bar = '█'.repeat(full) + '░'.repeat(barWidth - full);
     const color = outcome === 'converged' ? 'green' : outcome === 'waiting' ? 'cyan' : 'red';
     const line = `${name}  ${paint(this.#terminal, color, bar)}  ${ready}/${wanted}`;
-    if (problem === '') return [line];
+    const cause = problem || awaited;
+    if (cause === '') return [line];
     const width = Math.max(1, (this.#terminal.progressColumns ?? WIDTH_DEFAULT) - 5);
     return [
       line,
-      ...wrap(escapeNewlines(problem), width).map(
-        (part) => `    ${paint(this.#terminal, 'yellow', part)}`,
+      ...wrap(escapeNewlines(cause), width).map(
+        (part) => `    ${paint(this.#terminal, problem === '' ? 'cyan' : 'yellow', part)}`,
       ),
     ];
   }

@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { timestampOf } from '../../model/time.ts';
+import { TRIAL_LABEL } from '../../model/services/succession.ts';
+import { failureOf } from './rollout-failure.ts';
+import { durationOf, timestampOf } from '../../model/time.ts';
 import { Service, Task } from '../../wire/gen/objects.ts';
 import {
   RestartPolicyRestartCondition,
@@ -668,4 +670,41 @@ describe('[RLS98] the hold of a service with Compose’s defaults', () => {
       [true, false, false],
     );
   });
+});
+
+/** The error at the timeout of an update. With a negative interval, the spec has no health check. */
+const awaited = (states: readonly TaskState[], intervalS = 0, trial = 'true'): string => {
+  const healthcheck = { test: ['CMD', 'true'], interval: durationOf(intervalS * 1000) };
+  const seen = check(
+    states.map((state, at) => ({ id: `t${at}`, slot: at + 1, state })),
+    {
+      update: UpdateStatusUpdateState.UPDATING,
+      spec: {
+        annotations: { labels: { [DEFAULTS_LABEL]: 'compose' } },
+        mode: { case: 'replicated', value: { replicas: 2n } },
+        task: { runtime: { case: 'container', value: intervalS < 0 ? {} : { healthcheck } } },
+        update: { delay: durationOf(60_000), monitor: durationOf(120_000) },
+      },
+    },
+  );
+  const labels = { [TRIAL_LABEL]: trial };
+  const tasks = seen.tasks.map((each) => ({
+    ...each,
+    annotations: { ...each.annotations, labels },
+  }));
+  return failureOf({ name: 'web' }, judged({ ...seen, tasks }))?.message ?? '';
+};
+
+test('[RLS140] a wait without a problem says what it waits for', () => {
+  const { PREPARING, STARTING } = TaskState;
+  assert.match(
+    awaited([STARTING], 300),
+    /: web.1 .* health check, whose interval is 5m.*; the first new task/,
+  );
+  assert.match(awaited([STARTING], 900), /whose interval is 15m\w*$/);
+  assert.match(awaited([RUNNING, STARTING], 0, 'passed'), /web.2 .* default interval is 30s$/);
+  assert.match(awaited([STARTING], -1), /health check of its image$/);
+  assert.match(awaited([PREPARING]), /to get the image/);
+  assert.match(awaited([RUNNING]), /1m.* \(update_config.delay\)$/);
+  assert.match(awaited([RUNNING, RUNNING]), /2m.* \(update_config.monitor\)$/);
 });

@@ -16,7 +16,8 @@ export function failureOf(
   judgement: Judgement,
 ): ClientError | undefined {
   const { outcome, ready, wanted, older, problem, diagnosis } = judgement;
-  const because = problem === '' ? '' : `: ${problem}`;
+  const cause = problem || (outcome === 'waiting' ? (judgement.awaited ?? '') : '');
+  const because = cause === '' ? '' : `: ${cause}`;
   const kept = older === 0 ? '' : `, ${older} of the previous version still running`;
   const count = `${ready} of ${wanted} tasks are ready${kept}${because}`;
   if (outcome === 'converged') return undefined;
