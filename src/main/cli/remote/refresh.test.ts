@@ -57,6 +57,13 @@ test('[REM9] a manager that is down is kept, but not gained', () => {
   assert.deepEqual(after.addresses, [at('a'), at('b'), at('c')]);
 });
 
+test('[REM9] a manager that is down and has failed is tried last', () => {
+  const context = { addresses: [at('a'), at('b'), at('c')] };
+  const after = (down: string) => refreshed(context, news('abc', 'b', at('b'), { down })).addresses;
+  assert.deepEqual(after(''), context.addresses);
+  assert.deepEqual(after('a'), [at('b'), at('c'), at('a')]);
+});
+
 test('[REM9] a personal login is kept, and an unknown address that fails is tried last', () => {
   const context = { addresses: ['ssh://old', at('a', 'ana')] };
   const { addresses } = refreshed(context, news('ab', 'a', at('a', 'ana'), { login: 'ana' }));

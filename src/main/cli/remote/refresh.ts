@@ -113,8 +113,12 @@ export function refreshed(context: Context, news: News): Context {
     ofNodes.delete(reached.address.text);
   const kept = context.addresses.filter((text) => current.includes(text) || !ofNodes.has(text));
   // An address of no known node may be a manager's other name. If it has just failed, it is tried last from now on.
+  // So is that of a manager that is down.
+  const down = list.managers.flatMap(({ nodeId, isDown }) => (isDown ? [byNode.get(nodeId)] : []));
   const failed = context.addresses.slice(0, context.addresses.indexOf(reached.address.text));
-  const last = kept.filter((text) => !ofNodes.has(text) && failed.includes(text));
+  const last = kept.filter(
+    (text) => failed.includes(text) && (!ofNodes.has(text) || down.includes(text)),
+  );
   const first = [...new Set([...kept, ...current])].filter((text) => !last.includes(text));
   const { learned: _, ...rest } = context;
   const next = {

@@ -9,6 +9,7 @@ export type SshConfig = {
   /** Undefined for Skein's default. */
   readonly connectSeconds: number | undefined;
   readonly hasProxyCommand: boolean;
+  readonly hasJumpHost: boolean;
 };
 
 /** @param output of `ssh -G` */
@@ -16,7 +17,8 @@ export function configIn(output: string): SshConfig {
   const hasProxyCommand = /^proxycommand /m.test(output);
   const configured = /^connecttimeout (\d+)$/m.exec(output)?.[1];
   const usual = hasProxyCommand ? PROXY_CONNECT_SECONDS : undefined;
-  return { connectSeconds: configured === undefined ? usual : Number(configured), hasProxyCommand };
+  const connectSeconds = configured === undefined ? usual : Number(configured);
+  return { connectSeconds, hasProxyCommand, hasJumpHost: /^proxyjump /m.test(output) };
 }
 
 /** Runs ssh with arguments that open no connection. Undefined if it fails; the session that follows reports why. */

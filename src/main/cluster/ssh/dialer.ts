@@ -7,7 +7,9 @@ import { authorHeaders } from '../rpc/author.ts';
 import { type ChannelTarget, dial } from '../rpc/connection.ts';
 import { subjectField } from '../../base/x509/chains.ts';
 import type { SshAddress } from './address.ts';
+import { configOf } from './config.ts';
 import { dialStdioFailure } from './failures.ts';
+import { inheritsJumpHost } from './learned.ts';
 import { type Login, logInIfNeeded } from './login.ts';
 import { openSession, type Session, SSH_LIMITS } from './session.ts';
 import { userName } from './user-name.ts';
@@ -69,14 +71,29 @@ function untilMarker(
   });
 }
 
+type Attempt = { readonly address: SshAddress; readonly isBrief: boolean };
+
+/** A jump host's login, with its prompts, counts toward the time limit. */
+async function canBeBrief(address: SshAddress): Promise<boolean> {
+  const { connectSeconds, hasJumpHost } = await configOf(address);
+  return connectSeconds === undefined && !hasJumpHost && !inheritsJumpHost(address);
+}
+
+async function logInFor({ address, isBrief }: Attempt, signal: AbortSignal): Promise<Login> {
+  const config = await configOf(address);
+  const connectSeconds = isBrief ? SSH_LIMITS.briefConnectSeconds : config.connectSeconds;
+  return logInIfNeeded(address, { ...config, connectSeconds }, signal);
+}
+
 async function connectTo(
-  address: SshAddress,
+  attempt: Attempt,
   { isBatch }: Remote,
   signal: AbortSignal,
 ): Promise<Connected> {
+  const { address } = attempt;
   const path = address.socket === undefined ? '' : ` --socket ${shellQuote(address.socket)}`;
   const { connectSeconds, failure }: Login =
-    isBatch === true ? {} : await logInIfNeeded(address, signal);
+    isBatch === true ? {} : await logInFor(attempt, signal);
   if (failure !== undefined) throw unavailable(address, dialStdioFailure(address, failure));
   if (signal.aborted) throw unavailable(address, 'the client was closed');
   const session = openSession(address, {
@@ -104,14 +121,34 @@ async function connectTo(
   }
 }
 
+/** The addresses whose last attempt has timed out. A command may connect several times, and waits for them only once. */
+const silent = new Set<string>();
+
+const silentLast = (a: SshAddress, b: SshAddress): number =>
+  Number(silent.has(a.text)) - Number(silent.has(b.text));
+
+/** A host that is off drops packets, so it gets its full time only after the others have failed (SSH9). */
+async function* attemptsOf({ addresses, isBatch }: Remote): AsyncGenerator<Attempt, void> {
+  const ordered = addresses.toSorted(silentLast);
+  const postponed: Attempt[] = [];
+  for (const address of ordered) {
+    const isBrief = isBatch !== true && address !== ordered.at(-1) && (await canBeBrief(address));
+    yield { address, isBrief };
+    if (isBrief && silent.has(address.text)) postponed.push({ address, isBrief: false });
+  }
+  yield* postponed;
+}
+
 /** The first manager that can serve; without one, a worker or a locked manager, whose answers explain it (SSH3). */
 async function connectToFirst(remote: Remote, signal: AbortSignal): Promise<Connected> {
-  const failures: DialError['failures'][number][] = [];
+  const failures = new Map<SshAddress, DialError['failures']>();
   let fallback: Connected | undefined;
-  for (const address of remote.addresses) {
+  for await (const attempt of attemptsOf(remote)) {
     if (signal.aborted) break;
+    const { address } = attempt;
+    silent.delete(address.text);
     try {
-      const connected = await connectTo(address, remote, signal);
+      const connected = await connectTo(attempt, remote, signal);
       const { clusterId, socket } = connected;
       if (clusterId !== undefined && clusterId !== (remote.clusterId ?? clusterId)) {
         socket.destroy();
@@ -126,11 +163,14 @@ async function connectToFirst(remote: Remote, signal: AbortSignal): Promise<Conn
       else socket.destroy();
     } catch (error) {
       if (!(error instanceof DialError)) throw error;
-      failures.push(...error.failures);
+      failures.set(address, error.failures);
+      if (error.failures.some(({ reason }) => reason.includes('timed out')))
+        silent.add(address.text);
     }
   }
   if (fallback !== undefined) return fallback;
-  if (failures.length > 0) throw new DialError(failures);
+  if (failures.size > 0)
+    throw new DialError(remote.addresses.flatMap((address) => failures.get(address) ?? []));
   throw new RpcError(Code.UNAVAILABLE, 'the client was closed');
 }
 

@@ -28,6 +28,9 @@ export function useLearned(address: string, what: Learned): void {
 
 export const isLearned = ({ text }: SshAddress): boolean => learned.has(text);
 
+export const inheritsJumpHost = ({ text }: SshAddress): boolean =>
+  learned.get(text)?.settings?.some((line) => line.startsWith('proxyjump ')) === true;
+
 /** Empty if ssh fails; a session reports why. */
 function settingsOf(address: SshAddress): readonly string[] {
   const output = runSync('ssh', ['-G', ...destinationOf(address)], LIMIT);

@@ -95,8 +95,14 @@ async function ensureShared(
 const opening = new Map<string, Promise<Exit | undefined>>();
 
 /** Call it before `openSession`. */
-export async function logIn(address: SshAddress, signal?: AbortSignal): Promise<Login> {
-  const config = await configOf(address);
+export const logIn = async (address: SshAddress): Promise<Login> =>
+  logInWith(address, await configOf(address));
+
+async function logInWith(
+  address: SshAddress,
+  config: SshConfig,
+  signal?: AbortSignal,
+): Promise<Login> {
   const opened =
     opening.get(address.text) ??
     ensureShared(address, config, signal).finally(() => opening.delete(address.text));
@@ -105,7 +111,10 @@ export async function logIn(address: SshAddress, signal?: AbortSignal): Promise<
 }
 
 /** For a caller that opens one session at a time. It saves round trips where that session loses no prompt. */
-export async function logInIfNeeded(address: SshAddress, signal: AbortSignal): Promise<Login> {
-  const config = await configOf(address);
-  return isatty(2) || config.hasProxyCommand ? logIn(address, signal) : config;
+export async function logInIfNeeded(
+  address: SshAddress,
+  config: SshConfig,
+  signal: AbortSignal,
+): Promise<Login> {
+  return isatty(2) || config.hasProxyCommand ? logInWith(address, config, signal) : config;
 }

@@ -60,6 +60,31 @@ for (const [config, seconds] of [
   });
 }
 
+test('[SSH9] a silent host has its full time only after the others', async (t) => {
+  const { directory } = localSsh(t, {
+    ssh: `cd "$(dirname "$0")"; case $* in
+  -G*jump*) echo proxyjump gate; exit ;;
+  -G*patient*) echo connecttimeout 30; exit ;;
+  -G*) exit ;;
+  -O*) exit 255 ;;
+esac
+echo "$*" | sed 's/.*ConnectTimeout=\\([0-9]*\\).* -- \\([a-z]*\\).*/\\2 \\1/' >>attempts
+case $* in *refusing*) echo 'Connection refused' ;; *) echo 'Connection timed out' ;; esac >&2; exit 255`,
+  });
+  const attempts = async (...names: readonly string[]): Promise<string> => {
+    writeFileSync(join(directory, 'attempts'), '');
+    const addresses = names.map((name) => sshAddress(`ssh://${name}.invalid`));
+    using dialer = new SshDialer({ addresses });
+    await assert.rejects(dialer.connect(), new RegExp(names.join('.*'), 's'));
+    return readFileSync(join(directory, 'attempts'), 'utf8').trim().replaceAll('\n', ', ');
+  };
+  assert.equal(
+    await attempts('dead', 'refusing', 'jump', 'patient', 'last'),
+    'dead 2, refusing 2, jump 10, patient 30, last 10, dead 10',
+  );
+  assert.equal(await attempts('dead', 'refusing'), 'refusing 2, dead 10');
+});
+
 test('[SSH4] an account that only prints advice is quoted', async (t) => {
   const { address } = localSsh(t, { login: 'echo Log in as ubuntu; exit 142' });
   await assert.rejects(runScript(address, 'true', OPTIONS), /: Log in as ubuntu$/);

@@ -11,6 +11,8 @@ import { showMessages } from './messages.ts';
 
 export const SSH_LIMITS = {
   connectSeconds: 10,
+  /** For the first attempt, if another manager can be tried. */
+  briefConnectSeconds: 2,
   /** For shell completion. */
   batchConnectSeconds: 2,
   /** What a login shell may print before the command's own output. */
