@@ -154,6 +154,8 @@ const PATH_NEEDS: Readonly<Record<string, 'nothing' | `${Access}${'' | ', no sta
   'POST /console/logs': 'logs',
   'POST /console/action': 'operator',
   'POST /console/check': 'operator',
+  'POST /console/failover-plan': 'admin',
+  'POST /console/failover': 'admin',
   'POST /console/ticket': 'exec',
   'POST /console/plan': 'admin, no stack',
   'POST /console/rollback': 'deployer',

@@ -64,6 +64,7 @@ const NEEDS: Readonly<Record<keyof Session['can'], string>> = {
   nodes: 'Nodes are visible only to tokens that are not limited to a stack.',
   volumes: 'Volumes are visible only to tokens that are not limited to a stack.',
   drain: 'Changing a node needs the role operator, without a limit to one stack.',
+  failover: 'A failover needs the role admin, without a limit to one stack.',
 };
 
 /** Why the session may not do this. Undefined if it may. */

@@ -36,6 +36,9 @@ export const rollbackCommand = (stack: string, release: number | undefined): str
     ...(release === undefined ? [] : [String(release)]),
   );
 
+export const failoverCommand = (volume: string): string =>
+  skein('volume', 'failover', ...operands(volume));
+
 export const execCommand = (task: string): string => skein('exec', task, '--', 'sh');
 
 export function logsCommand(query: LogsQuery & { readonly follow?: boolean }): string {

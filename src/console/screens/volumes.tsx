@@ -5,6 +5,7 @@ import { useView } from '../api/live.ts';
 import { nodeAddress, serviceAddress } from '../lib/address.ts';
 import { bytes, capitalize, count, plural, UNKNOWN } from '../lib/format.ts';
 import { visible } from '../lib/text.ts';
+import { Failover } from '../ui/failover.tsx';
 import { Filter } from '../ui/filter.tsx';
 import { Clipped, Loaded, Notes, offsetOf, Pager, Table } from '../ui/parts.tsx';
 import { Problems } from '../ui/problems.tsx';
@@ -105,6 +106,11 @@ const Row = ({ volume }: { readonly volume: VolumeRow }): VNode => (
     </th>
     <td class="c-state">
       <State volume={volume} />
+      {volume.canFailOver && (
+        <Failover volume={volume.id} title={volume.title ?? volume.name}>
+          Fail over
+        </Failover>
+      )}
     </td>
     <td class="c-node" data-label="Node">
       {volume.node === '' ? (

@@ -29,6 +29,18 @@ export function Toast(): VNode {
   );
 }
 
+/** Awaits a call that changes the cluster. */
+export async function change(answer: Promise<unknown>): Promise<void> {
+  try {
+    await answer;
+  } catch (cause) {
+    if (!hasCode(cause, 'DISCONNECTED')) throw cause;
+    throw new Error('The manager did not answer. The change may or may not have been stored.', {
+      cause,
+    });
+  }
+}
+
 type ButtonProps = {
   readonly icon?: IconName;
   readonly children: string;
@@ -93,14 +105,7 @@ export function ActionDialog({ action, id, children, ...props }: DialogProps): V
   const run = async (): Promise<void> => {
     if (shown === undefined && (await answer).warnings.length > 0)
       throw new Error('Nothing was changed. Read the messages above first.');
-    try {
-      await call('action', request);
-    } catch (cause) {
-      if (!hasCode(cause, 'DISCONNECTED')) throw cause;
-      throw new Error('The manager did not answer. The change may or may not have been stored.', {
-        cause,
-      });
-    }
+    await change(call('action', request));
     announce(`${props.verb} ${name}: the change is stored. This page shows its progress.`);
   };
   return (

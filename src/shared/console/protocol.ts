@@ -52,6 +52,7 @@ export type Session = {
     readonly nodes: boolean;
     readonly volumes: boolean;
     readonly drain: boolean;
+    readonly failover: boolean;
   };
 };
 
@@ -65,6 +66,18 @@ export type Action =
 export type ActionCheck = {
   readonly warnings: readonly string[];
   readonly refusals: readonly string[];
+};
+
+export type FailoverPlan = {
+  /** What would be lost, in the words of `skein volume failover`. */
+  readonly question: string;
+  /** The volume as that command takes it. */
+  readonly reference: string;
+  /** For `failover`, which is refused if it would take another copy than the one of that time. */
+  readonly request: {
+    readonly id: string;
+    readonly dataAt: { readonly seconds: number; readonly nanos: number };
+  };
 };
 
 export type LogsQuery = {
@@ -221,6 +234,10 @@ export type Calls = {
   action: { request: Action; response: ActionCheck };
   /** Changes nothing. */
   check: { request: Action; response: ActionCheck };
+  /** Changes nothing. `volume` is an ID or a name. */
+  'failover-plan': { request: { readonly volume: string }; response: FailoverPlan };
+  /** Responds when the failover has begun. */
+  failover: { request: FailoverPlan['request']; response: Nothing };
   /** One page of past lines, oldest first. With `head`, it has the first so many instead of the `tail`. */
   logs: {
     request: LogsQuery & { readonly head?: number };

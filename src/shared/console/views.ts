@@ -321,6 +321,8 @@ export type VolumeRow = {
   readonly state: string;
   /** The move, failover or restore in progress, in words. Empty without one. */
   readonly operation: string;
+  /** It is lost, and has a standby copy. */
+  readonly canFailOver?: boolean;
   readonly size: number | null;
   /** The first of the `userCount` services that mount it. */
   readonly users: readonly string[];

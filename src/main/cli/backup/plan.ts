@@ -7,7 +7,7 @@ import type { BackupSelector, VolumeBackup } from '../../../shared/wire/gen/back
 import { NodeStatusState } from '../../../shared/wire/gen/types.ts';
 import type { NamedVolume } from '../../../shared/wire/gen/volumes.ts';
 import { CommandError, ExitCode } from '../command-error.ts';
-import { isUnavailable } from '../volume/notes.ts';
+import { isUnavailable } from '../../../shared/model/data/volume-status.ts';
 import { backupAge, backupTime, backupTitle } from './present.ts';
 import { unknownBackupError } from './unknown.ts';
 import { defaultsOf, isNamedBy } from './same-pause.ts';

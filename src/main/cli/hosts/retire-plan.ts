@@ -17,7 +17,7 @@ import { VolumeMode, VolumeRecordState } from '../../../shared/wire/gen/volume_r
 import { type NamedVolume, NamedVolumeStatus } from '../../../shared/wire/gen/volumes.ts';
 import { CommandError } from '../command-error.ts';
 import { checkDrain } from '../volume/drain.ts';
-import { isUnavailable } from '../volume/notes.ts';
+import { isUnavailable } from '../../../shared/model/data/volume-status.ts';
 import { whyImmovable, whyNoRoom, whyUnplaceable } from './drain-obstacles.ts';
 import { isUp } from './readiness.ts';
 import { restoreAdvice } from '../../../shared/model/data/restore-advice.ts';

@@ -20,14 +20,9 @@ import { allVolumes } from '../../../shared/client/data-notes.ts';
 import type { Warning } from '../../../shared/client/consequences/check.ts';
 import { restoreAdvice } from '../../../shared/model/data/restore-advice.ts';
 import { compareHostTimes, hostTimeText } from '../../../shared/model/host-time.ts';
+import { isLost } from '../../../shared/model/data/volume-status.ts';
 
-const { MISSING, NODE_DOWN, NODE_REMOVED, POOL_FAULT } = NamedVolumeStatus;
-const LOST: ReadonlySet<NamedVolumeStatus> = new Set([MISSING, NODE_DOWN, NODE_REMOVED]);
-export const isLost = ({ status }: NamedVolume): boolean => LOST.has(status);
-
-/** A volume in a pool that cannot be used is not lost: its data may be intact (POOL13). */
-export const isUnavailable = (volume: NamedVolume): boolean =>
-  isLost(volume) || volume.status === POOL_FAULT;
+const { POOL_FAULT } = NamedVolumeStatus;
 
 /** For a volume whose node may not have the newest data, or cannot reach it. */
 export function placeNotes(volume: NamedVolume, all: readonly NamedVolume[]): readonly string[] {

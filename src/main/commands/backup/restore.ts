@@ -24,7 +24,7 @@ import { confirm, yesFlag } from '../../cli/confirm.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { followOperation, VolumeWatch, type WaitFlags } from '../../cli/volume/follow.ts';
 import { listVolumes } from '../../cli/volume/lookup.ts';
-import { isLost, isUnavailable } from '../../cli/volume/notes.ts';
+import { isLost, isUnavailable } from '../../../shared/model/data/volume-status.ts';
 import { volumeWaitFlags } from '../../cli/volume/wait-flags.ts';
 import { shareTask, tiedGroups } from '../../../shared/model/data/volume-siblings.ts';
 import { timeoutMsOf } from '../../cli/rollout/wait.ts';

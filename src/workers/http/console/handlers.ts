@@ -9,6 +9,7 @@ import { json, type Response } from '../docker/responses.ts';
 import type { ConsoleRequest, PublicRequest, Upgrade } from '../api/handler.ts';
 import { act, checkAction } from './actions.ts';
 import { applyPlan, planRestore, planUpload, requireDeployer } from './deploy-plan.ts';
+import { planFailover } from './failover.ts';
 import { liveStream } from './live.ts';
 import { pastLines } from './logs.ts';
 import { parse } from './requests.ts';
@@ -29,6 +30,15 @@ export const HANDLERS: Readonly<
   check: async (request) => {
     requireAccess(request.token, 'operator', 'change services or nodes');
     return json(await checkAction(request, parse('action', request.body)));
+  },
+  'failover-plan': async (request) => {
+    requireAccess(request.token, 'admin', 'fail over a volume');
+    return json(await planFailover(request, parse('failover-plan', request.body).volume));
+  },
+  failover: async (request) => {
+    requireAccess(request.token, 'admin', 'fail over a volume');
+    await request.cluster.volumes.FailOver(parse('failover', request.body));
+    return json({});
   },
   logs: async (request) => {
     requireAccess(request.token, 'logs', 'read logs');

@@ -59,6 +59,11 @@ const size = { columns: count(10_000), rows: count(10_000) };
 const SCHEMAS = {
   login: v.strictObject({ code: name }),
   action,
+  'failover-plan': v.strictObject({ volume: text(1024) }),
+  failover: v.strictObject({
+    id,
+    dataAt: v.strictObject({ seconds: count(2 ** 40), nanos: count(999_999_999) }),
+  }),
   logs: v.strictObject({ ...logsQuery, head: v.optional(count(LOG_TAIL_MAX)) }),
   plan,
   rollback: v.strictObject({ stack: id, release: v.optional(count(2 ** 31)) }),

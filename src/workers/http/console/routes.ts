@@ -22,6 +22,8 @@ const CALLS: readonly TokenCall[] = [
   'logs',
   'action',
   'check',
+  'failover-plan',
+  'failover',
   'ticket',
   'plan',
   'rollback',

@@ -42,6 +42,7 @@ export function sessionOf(token: ApiToken): Session {
     nodes: isWhole,
     volumes: isWhole,
     drain: isWhole && operate,
+    failover: isWhole && grants(token, 'admin'),
   };
   return {
     name,

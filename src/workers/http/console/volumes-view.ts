@@ -4,6 +4,7 @@ import type { VolumeRow, VolumesView } from '../../../shared/console/views.ts';
 import { byAlphabet } from '../../../shared/kit/alphabet.ts';
 import { hasDrills, tookText } from '../../../shared/model/backups/drills.ts';
 import { newestCopyOf, operationText } from '../../../shared/model/data/volume-moves.ts';
+import { isLost } from '../../../shared/model/data/volume-status.ts';
 import { modeName } from '../../../shared/model/data/volumes.ts';
 import { wordFor } from '../../../shared/spec/message-json.ts';
 import { NamedVolume, NamedVolumeStatus } from '../../../shared/wire/gen/volumes.ts';
@@ -32,6 +33,9 @@ function volumeRow(volume: NamedVolume, codes: readonly string[]): VolumeRow {
     users: volume.usedBy.slice(0, USERS_MAX),
     userCount: volume.usedBy.length,
     state: wordFor(NamedVolumeStatus, volume.status),
+    ...(isLost(volume) &&
+      copy !== undefined &&
+      record?.operation === undefined && { canFailOver: true }),
     operation: clipped(record === undefined ? '' : operationText(record, volume.progress)),
     copy: hasCopies
       ? {
