@@ -11,6 +11,7 @@ import { Command } from '../ui/command.tsx';
 import { Filter } from '../ui/filter.tsx';
 import { Icon } from '../ui/icon.tsx';
 import { Clipped, Loaded, Notes, offsetOf, Pager, Table } from '../ui/parts.tsx';
+import { Outages } from '../ui/outages.tsx';
 import { Problems } from '../ui/problems.tsx';
 import { Link, setParameters, useTitle } from '../ui/router.tsx';
 import { Empty, Status } from '../ui/states.tsx';
@@ -194,6 +195,7 @@ export function ServicesScreen({ parameters }: { readonly parameters: URLSearchP
       <Loaded live={live} what="the services">
         {(view) => (
           <>
+            <Outages outages={view.outages} />
             <Problems problems={view.problems} total={view.problemCount} />
             <div class="card">
               <List view={view} />

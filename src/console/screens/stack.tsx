@@ -7,6 +7,7 @@ import { useView } from '../api/live.ts';
 import { logsAddress, requestsAddress } from '../lib/address.ts';
 import { visible } from '../lib/text.ts';
 import { Loaded, Notes, offsetOf, Pager } from '../ui/parts.tsx';
+import { Outages } from '../ui/outages.tsx';
 import { Problems } from '../ui/problems.tsx';
 import { Link, useTitle } from '../ui/router.tsx';
 import { Empty } from '../ui/states.tsx';
@@ -17,6 +18,7 @@ import { ServiceTable } from './services.tsx';
 
 const Content = ({ view }: { readonly view: ServicesView }): VNode => (
   <>
+    <Outages outages={view.outages} />
     <Problems problems={view.problems} total={view.problemCount} />
     <Addresses services={view.services} />
     <div class="card">

@@ -45,20 +45,23 @@ const Subject = ({ problem }: { readonly problem: ProblemRow }): VNode => (
   </Link>
 );
 
-const Under = ({ under, underCount }: ProblemEntryRow): VNode => (
-  <ul class="under" aria-label="Problems with the same cause">
-    {under.map((problem) => (
-      <li key={problem.id}>
-        <Subject problem={problem} /> <span class="tag">{problem.code}</span>{' '}
-        <span class="reason muted">{capitalize(visible(problem.reason))}</span>
-      </li>
-    ))}
-    {underCount > under.length && (
-      <li class="muted">
-        And {count(underCount - under.length)} more. List all with <code>skein problems</code>.
-      </li>
-    )}
-  </ul>
+const Under = ({ under, underCount, symptoms }: ProblemEntryRow): VNode => (
+  <details class="under">
+    <summary class="reason muted">{visible(symptoms)}</summary>
+    <ul aria-label="Problems with the same cause">
+      {under.map((problem) => (
+        <li key={problem.id}>
+          <Subject problem={problem} /> <span class="tag">{problem.code}</span>{' '}
+          <span class="reason muted">{capitalize(visible(problem.reason))}</span>
+        </li>
+      ))}
+      {underCount > under.length && (
+        <li class="muted">
+          And {count(underCount - under.length)} more. List all with <code>skein problems</code>.
+        </li>
+      )}
+    </ul>
+  </details>
 );
 
 const Problem = ({ problem }: { readonly problem: ProblemEntryRow }): VNode => (

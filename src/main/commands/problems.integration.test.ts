@@ -46,7 +46,7 @@ async function skein(...flags: readonly string[]) {
 }
 
 test('[PRB100] an entry names the problems under it, and has one command', async () => {
-  const lines = await skein();
+  const lines = await skein('--all');
   assert.deepEqual(
     lines.map((line) => line.replace(/\d+ years ago/, 'AGE').replaceAll(/ {2,}/g, '|')),
     [
@@ -58,6 +58,16 @@ test('[PRB100] an entry names the problems under it, and has one command', async
       'a: try: fix node-down',
     ],
   );
+});
+
+test('[PRB150] symptoms are one line, and a manager that sends no outages gets the list alone', async () => {
+  const [header, , ...rest] = await skein();
+  assert.match(header ?? '', /^CODE /);
+  assert.deepEqual(rest, [
+    '\\_ node-unreachable: a; unplaced: db (details: --all)',
+    '',
+    'a: try: fix node-down',
+  ]);
 });
 
 test('[PRB100] a watch refers to the cause, and prints the command of a symptom that outlasts it', async () => {

@@ -12,22 +12,28 @@ import { ClientCommand } from '../cli/base-commands/client-command.ts';
 import { ExitCode } from '../cli/command-error.ts';
 import { withCluster } from '../cli/connection.ts';
 import {
-  adviceLines,
   changeLine,
+  outageLines,
   problemChanges,
-  problemColumns,
   problemLines,
+  problemsText,
   warningsOf,
 } from '../cli/present/problems.ts';
-import { tableOf } from '../cli/present/table.ts';
 import { singleLine } from '../cli/terminal/terminal-text.ts';
 
-type Options = { readonly stack: string | undefined; readonly isJson: boolean };
+type Options = {
+  readonly stack: string | undefined;
+  readonly isJson: boolean;
+  readonly isAll: boolean;
+};
+
+const isEmpty = ({ problems, outages }: ProblemList): boolean =>
+  problems.length + outages.length === 0;
 
 export class ProblemsCommand extends ClientCommand {
   static override summary = 'List everything that is not as it should be';
   static override description =
-    'Shows each problem of services, nodes and the cluster with its reason. Problems with one cause form one entry, with a command that ' +
+    'Begins with each address that is down: since when, why, and what happens next. Then shows each problem of services, nodes and the cluster with its reason. Problems with one cause form one entry, with a command that ' +
     'helps. Refused disks and nodes that are down come first, and failed releases last. Exits with code 1 if there is any, or if the manager has no leader.';
 
   static override examples = [
@@ -37,6 +43,10 @@ export class ProblemsCommand extends ClientCommand {
 
   static override flags = {
     stack: Flags.string({ description: 'Show only problems of the services of this stack' }),
+    all: Flags.boolean({
+      char: 'a',
+      description: 'Show each symptom with its reason, instead of one line that names them',
+    }),
     watch: Flags.boolean({
       char: 'w',
       description: 'Keep running, and print a line when a problem opens, changes or is resolved',
@@ -50,7 +60,7 @@ export class ProblemsCommand extends ClientCommand {
 
   async run(): Promise<void> {
     const { flags } = await this.parse(ProblemsCommand);
-    const options = { stack: flags.stack, isJson: flags.format === 'json' };
+    const options = { stack: flags.stack, isJson: flags.format === 'json', isAll: flags.all };
     await withCluster(flags.socket, (cluster) =>
       flags.watch ? this.#watch(cluster, options) : this.#list(cluster, options),
     );
@@ -58,20 +68,18 @@ export class ProblemsCommand extends ClientCommand {
 
   readonly #warn = (text: string): void => this.terminal.err(`Warning: ${singleLine(text)}\n`);
 
-  async #list(cluster: Cluster, { stack, isJson }: Options): Promise<void> {
+  async #list(cluster: Cluster, { stack, isJson, isAll }: Options): Promise<void> {
     const list = await listProblems(cluster, { stack });
     const { problems, stale } = list;
     // A mistyped name must not look like a healthy stack.
-    if (stack && problems.length === 0 && !stale) await stackServices(cluster.control, stack);
+    if (stack && isEmpty(list) && !stale) await stackServices(cluster.control, stack);
     if (isJson) for (const each of problems) this.print(JSON.stringify(problemJson(each)));
-    else if (problems.length > 0) {
-      const columns = problemColumns(cluster.clock.nowMs());
-      const lines = problemLines(problems);
-      this.terminal.out(tableOf(lines, columns, this.terminal.columns));
-      this.print(['', ...adviceLines(lines)].join('\n'));
+    else if (!isEmpty(list)) {
+      const { columns } = this.terminal;
+      this.print(problemsText(list, { nowMs: cluster.clock.nowMs(), columns, isAll }));
     } else if (!stale) this.print('No problems found');
     for (const warning of warningsOf(list)) this.#warn(warning);
-    if (problems.length > 0 || stale) process.exitCode = ExitCode.FAILED;
+    if (!isEmpty(list) || stale) process.exitCode = ExitCode.FAILED;
   }
 
   async #watch(cluster: Cluster, options: Options): Promise<void> {
@@ -97,6 +105,9 @@ export class ProblemsCommand extends ClientCommand {
     list: ProblemList,
     { isJson, nowMs }: Options & { readonly nowMs: number },
   ): Promise<void> {
+    const old = new Set(before?.outages.map(({ key }) => key));
+    for (const outage of isJson ? [] : list.outages.filter(({ key }) => !old.has(key)))
+      this.print(outageLines(outage, { nowMs, columns: undefined }).join('\n'));
     const shown = (problems: readonly Problem[] = []) =>
       isJson ? problems : problemLines(problems);
     for (const each of problemChanges(shown(before?.problems), shown(list.problems))) {
@@ -104,7 +115,7 @@ export class ProblemsCommand extends ClientCommand {
       const line = isJson ? JSON.stringify(json) : changeLine(each, nowMs);
       await this.terminal.pour('out', Buffer.from(`${line}\n`));
     }
-    const isWell = list.problems.length === 0 && !list.stale;
+    const isWell = isEmpty(list) && !list.stale;
     if (before === undefined && isWell && !isJson) this.print('No problems found');
     const known = new Set(before && warningsOf(before));
     for (const warning of warningsOf(list)) if (!known.has(warning)) this.#warn(warning);

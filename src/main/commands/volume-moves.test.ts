@@ -19,6 +19,7 @@ import { NodeSpecAvailability } from '../../shared/wire/gen/specs.ts';
 import { UpdateStatus, UpdateStatusUpdateState } from '../../shared/wire/gen/types.ts';
 import { FailOverVolumeRequest, NamedVolume } from '../../shared/wire/gen/volumes.ts';
 import type { Init } from '../../shared/wire/runtime.ts';
+import { planFailover } from '../../workers/http/console/failover.ts';
 import { FakeTerminal, openControlSocket } from '../cli/testing/control-socket.ts';
 import { withCluster } from '../cli/connection.ts';
 import { VolumeWatch } from '../cli/volume/follow.ts';
@@ -200,6 +201,19 @@ describe('commands for moves and copies', () => {
     assert.equal(recordOf('lost').operation, undefined);
     assert.match((await run('volume:failover', ['--yes', '-d', 'lost'])).stderr, loss);
     assert.equal(recordOf('lost').operation?.sourceDirectory, 'c1');
+  });
+
+  test("[CNS40] the console asks the command's question, and confirms the copy that it names", async () => {
+    await addRecord('asked', { home: DOWN, standbys: [COPY] });
+    const { stdout } = await run('volume:failover', ['--dry-run', 'asked']);
+    await withCluster(socket.path, async (cluster) => {
+      await assert.rejects(planFailover({ cluster }, 'absent'), /not found/);
+      const { question, request } = await planFailover({ cluster }, 'asked');
+      assert.deepEqual([`${question}\n`, request.dataAt], [stdout, COPY.capturedAt]);
+      assert.equal(recordOf('asked').operation, undefined);
+      await cluster.volumes.FailOver(request);
+    });
+    assert.equal(recordOf('asked').operation?.sourceDirectory, 'c1');
   });
 
   test('[VMOV46] a failover refuses a copy that is older than the confirmed one', async () => {

@@ -70,6 +70,24 @@ export type ProblemEntryRow = ProblemRow & {
   /** The first of the problems under it, worst first. A reason is empty if it adds nothing. */
   readonly under: readonly ProblemRow[];
   readonly underCount: number;
+  /** One line that names them. */
+  readonly symptoms: string;
+};
+
+/** Texts, and times for the browser's zone. */
+export type SentenceRow = readonly (string | number)[];
+
+/** The addresses of one stack that are down. */
+export type OutageRow = {
+  readonly id: string;
+  readonly headline: string;
+  readonly stack: string;
+  readonly isExpendable: boolean;
+  readonly since: number;
+  readonly cause: SentenceRow;
+  readonly next: readonly SentenceRow[];
+  /** The volumes that wait for their node, unless a user fails them over. */
+  readonly failoverVolumes: readonly string[];
 };
 
 /** The state of the service's condition. `healthy` is `serving`, and `completed` is `idle` after a job has succeeded. */
@@ -175,6 +193,8 @@ export type ServiceRow = {
 };
 
 export type ServicesView = {
+  /** Expendable stacks are last. The filter does not apply to them. */
+  readonly outages: readonly OutageRow[];
   /** Worst first. The filter does not apply to them. */
   readonly problems: readonly ProblemEntryRow[];
   /** The number of entries. Null while the problems are unknown. */

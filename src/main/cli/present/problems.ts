@@ -1,12 +1,27 @@
-/** Problems as a table of entries, and their changes as lines. */
+/** Outages as sentences, problems as a table of entries, and their changes as lines. */
 import { deepEqual } from '../../../shared/kit/deep-equal.ts';
-import { problemEntries } from '../../../shared/model/monitoring/problem-entries.ts';
+import { minuteText } from '../../../shared/kit/minute-text.ts';
+import {
+  expendableLast,
+  problemEntries,
+} from '../../../shared/model/monitoring/problem-entries.ts';
+import {
+  outageHeadline,
+  plainReason,
+  symptomsText,
+} from '../../../shared/model/monitoring/problem-text.ts';
+import { sentenceText } from '../../../shared/model/monitoring/sentence.ts';
 import { millisOf, timestampOf } from '../../../shared/model/time.ts';
 import { timeText } from '../../../shared/spec/message-json.ts';
-import type { Problem, ProblemList } from '../../../shared/wire/gen/problems.ts';
+import type {
+  Problem,
+  ProblemList,
+  SentencePart,
+  SiteOutage,
+} from '../../../shared/wire/gen/problems.ts';
 import { singleLine } from '../terminal/terminal-text.ts';
 import { ageText } from './age.ts';
-import type { Column } from './table.ts';
+import { type Column, tableOf, wrap } from './table.ts';
 
 const objectText = ({ kind, name, title }: Problem): string =>
   kind === name ? kind : `${kind} ${title || name}`;
@@ -20,22 +35,66 @@ export const problemLines = (problems: readonly Problem[]): readonly ProblemLine
     ...under.map((problem) => ({ ...problem, main })),
   ]);
 
-export const problemColumns = (nowMs: number): readonly Column<ProblemLine>[] => [
+const problemColumns = (nowMs: number): readonly Column<ProblemLine>[] => [
   { title: 'code', cell: ({ code, main }) => (main === undefined ? code : `\\_ ${code}`) },
   { title: 'object', cell: objectText },
   { title: 'since', cell: ({ since }) => `${ageText(nowMs - millisOf(since))} ago` },
   { title: 'tasks', cell: ({ tasks }) => (tasks === 0 ? '' : String(tasks)) },
-  { title: 'reason', cell: ({ reason }) => reason, wraps: 'below' },
+  { title: 'reason', cell: ({ reason }) => plainReason(reason), wraps: 'below' },
 ];
 
 /** One command for each entry. */
-export const adviceLines = (lines: readonly ProblemLine[]): readonly string[] => [
+const adviceLines = (mains: readonly Problem[]): readonly string[] => [
   ...new Set(
-    lines
-      .filter(({ main }) => main === undefined)
-      .map(({ name, title, command }) => singleLine(`${title || name}: try: ${command}`)),
+    mains.map(({ name, title, command }) => singleLine(`${title || name}: try: ${command}`)),
   ),
 ];
+
+/** @param columns the width of the terminal, if there is one */
+type Layout = { readonly nowMs: number; readonly columns: number | undefined };
+
+/** Later lines are indented as far as the text begins. */
+function hanging(lead: string, text: string, columns: number | undefined): string[] {
+  const line = singleLine(text);
+  const lines = columns === undefined ? [line] : wrap(line, Math.max(20, columns - lead.length));
+  return lines.map((each, at) => (at === 0 ? lead : ' '.repeat(lead.length)) + each);
+}
+
+export function outageLines(
+  { addresses, since, cause, next }: SiteOutage,
+  { nowMs, columns }: Layout,
+): string[] {
+  const time = (ms: number): string => minuteText(ms, nowMs);
+  const text = (parts: readonly SentencePart[]): string => sentenceText(parts, time);
+  const head = `${outageHeadline(addresses)} since ${time(millisOf(since))}: ${plainReason(text(cause))}`;
+  return [
+    ...hanging('', head, columns),
+    ...next.flatMap(({ parts }) => hanging('  ', text(parts), columns)),
+  ];
+}
+
+/** The addresses that are down, the entries, and a command for each entry (PRB150). */
+export function problemsText(
+  list: ProblemList,
+  layout: Layout & { readonly isAll: boolean },
+): string {
+  const { nowMs, columns, isAll } = layout;
+  const lines = problemLines(expendableLast(list));
+  const mains = lines.filter(({ main }) => main === undefined);
+  const symptoms = Map.groupBy(isAll ? [] : lines, ({ main }) => main?.key);
+  const folded = ({ key }: Problem): string[] => {
+    const own = symptoms.get(key);
+    return own ? hanging('\\_ ', `${symptomsText(own)} (details: --all)`, columns) : [];
+  };
+  const table = tableOf(isAll ? lines : mains, problemColumns(nowMs), columns, folded);
+  return [
+    list.outages.flatMap((outage) => outageLines(outage, layout)).join('\n'),
+    lines.length === 0 ? '' : table.trimEnd(),
+    adviceLines(mains).join('\n'),
+  ]
+    .filter((part) => part !== '')
+    .join('\n\n');
+}
 
 const STALE =
   'this manager has no contact with a leader, so the list may be out of date; run "skein cluster status"';
@@ -78,5 +137,5 @@ export function changeLine({ change, problem }: ProblemChange, nowMs: number): s
   if (change === 'resolved') return singleLine(head);
   const count = tasks === 0 ? '' : `  ${tasks} task${tasks === 1 ? '' : 's'}`;
   const end = main === undefined ? `try: ${command}` : `see ${main.code} of ${objectText(main)}`;
-  return singleLine(`${head}${count}${reason && `  ${reason}`}  (${end})`);
+  return singleLine(`${head}${count}${reason && `  ${plainReason(reason)}`}  (${end})`);
 }

@@ -86,11 +86,16 @@ function layoutOf(
   return { widths: fitted(others, columns), below: long };
 }
 
-/** The whole table, with its header; `columns` is the width of the terminal, if there is one. */
+/**
+ * The whole table, with its header; `columns` is the width of the terminal, if there is one.
+ *
+ * @param after lines that follow a row, outside the columns
+ */
 export function tableOf<Row>(
   rows: readonly Row[],
   shape: readonly Column<Row>[],
   columns: number | undefined,
+  after: (row: Row) => readonly string[] = () => [],
 ): string {
   const cells = rows.map((row) =>
     shape.map(({ cell, shown = cell }) => singleLine(shown(row)).trim()),
@@ -106,7 +111,7 @@ export function tableOf<Row>(
   const isUsed = (_: unknown, at: number): boolean => cells.some((line) => line[at] !== '');
   if (columns !== undefined && total(natural) > columns && cells.length > 0) {
     const used = shape.filter(isUsed);
-    if (used.length < shape.length) return tableOf(rows, used, columns);
+    if (used.length < shape.length) return tableOf(rows, used, columns, after);
   }
   const { widths, below } =
     columns === undefined ? { widths: natural, below: -1 } : layoutOf(natural, shape, columns);
@@ -128,7 +133,10 @@ export function tableOf<Row>(
     const width = Math.max(WIDTH_MIN, (columns ?? 0) - INDENT.length);
     return wrap(text, width).map((line) => `${INDENT}${line}`);
   };
-  return [...linesOf(titles), ...cells.flatMap((row) => [...linesOf(row), ...belowOf(row)])]
-    .map((line) => `${line}\n`)
-    .join('');
+  const body = rows.flatMap((row, at) => [
+    ...linesOf(cells[at] ?? []),
+    ...belowOf(cells[at] ?? []),
+    ...after(row),
+  ]);
+  return [...linesOf(titles), ...body].map((line) => `${line}\n`).join('');
 }

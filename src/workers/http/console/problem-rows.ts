@@ -1,13 +1,21 @@
 /** Problems in the order in which a person should read them. */
 import {
+  type OutageRow,
   PAGE_ROWS,
   type ProblemEntryRow,
   type ProblemRow,
+  type SentenceRow,
   type Severity,
 } from '../../../shared/console/views.ts';
 import { causesFirst, problemEntries } from '../../../shared/model/monitoring/problem-entries.ts';
+import {
+  outageHeadline,
+  plainReason,
+  symptomsText,
+} from '../../../shared/model/monitoring/problem-text.ts';
 import type { ProblemCode } from '../../../shared/model/monitoring/problems.ts';
-import type { Problem } from '../../../shared/wire/gen/problems.ts';
+import { millisOf } from '../../../shared/model/time.ts';
+import type { Problem, SentencePart, SiteOutage } from '../../../shared/wire/gen/problems.ts';
 import type { Release } from '../../../shared/wire/gen/releases.ts';
 import { clipped, timeOf } from './rows.ts';
 
@@ -70,7 +78,7 @@ export function problemRows(
       command,
       severity: FIXED.get(code) ?? (downIds.has(objectId) ? 'critical' : 'warning'),
       since: timeOf(problem.since),
-      reason: clipped(problem.reason),
+      reason: clipped(plainReason(problem.reason)),
       isOfFailedRelease:
         release?.outcome === 'failed' && release.number > 1 && release.changed.includes(name),
     };
@@ -80,7 +88,31 @@ export function problemRows(
     const others = under.map(rowOf).toSorted(bySeverity);
     const [worst = row] = [row, ...others].toSorted(bySeverity);
     const { severity } = worst;
-    return { ...row, severity, under: others.slice(0, UNDER_MAX), underCount: others.length };
+    return {
+      ...row,
+      severity,
+      under: others.slice(0, UNDER_MAX),
+      underCount: others.length,
+      symptoms: clipped(symptomsText(under)),
+    };
   });
   return rows.toSorted(worstFirst).slice(0, PAGE_ROWS);
 }
+
+const sentenceRow = (parts: readonly SentencePart[]): SentenceRow =>
+  parts.flatMap(({ text, time }) => [
+    clipped(plainReason(text)),
+    ...(time ? [millisOf(time)] : []),
+  ]);
+
+export const outageRows = (outages: readonly SiteOutage[]): OutageRow[] =>
+  outages.slice(0, PAGE_ROWS).map((outage) => ({
+    id: outage.key,
+    headline: clipped(outageHeadline(outage.addresses)),
+    stack: outage.stack,
+    isExpendable: outage.expendable,
+    since: millisOf(outage.since),
+    cause: sentenceRow(outage.cause),
+    next: outage.next.slice(0, UNDER_MAX).map(({ parts }) => sentenceRow(parts)),
+    failoverVolumes: outage.failoverVolumes.slice(0, UNDER_MAX),
+  }));

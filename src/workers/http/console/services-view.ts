@@ -3,13 +3,16 @@ import type { Cluster } from '../../../shared/client/cluster.ts';
 import { serviceRows } from '../../../shared/client/lists.ts';
 import { pageOf } from '../../../shared/console/paging.ts';
 import type { ServicesView } from '../../../shared/console/views.ts';
-import { problemEntries } from '../../../shared/model/monitoring/problem-entries.ts';
+import {
+  expendableLast,
+  problemEntries,
+} from '../../../shared/model/monitoring/problem-entries.ts';
 import { CLUSTER_LABEL, DOCKER_LABEL, ofStack } from '../../../shared/stack/labels.ts';
 import type { Release } from '../../../shared/wire/gen/releases.ts';
 import type { GetUsageResponse } from '../../../shared/wire/gen/usage.ts';
 import { Application, releaseRow } from './application.ts';
 import { currentRow, type ListQuery, notesOf, Problems, USAGE_MS } from './list-views.ts';
-import { problemRows } from './problem-rows.ts';
+import { outageRows, problemRows } from './problem-rows.ts';
 import { isOut, serviceRow } from './rows.ts';
 import type { ViewContext, ViewSource } from './shared-view.ts';
 import { SideData } from './side-data.ts';
@@ -75,9 +78,11 @@ export function servicesView(
       }
       return () => {
         const used = new Map(usage.value?.services.map((each) => [each.serviceId, each.used]));
-        const own = problems.last?.problems.filter((each) => !stack || each.stack === stack) ?? [];
+        const isOwn = (each: { readonly stack: string }): boolean => !stack || each.stack === stack;
+        const own = problems.last ? expendableLast(problems.last).filter(isOwn) : [];
         const { releases, notes } = application;
         return {
+          outages: outageRows(problems.last?.outages.filter(isOwn) ?? []),
           problems: problemRows(own, downIds, releases),
           problemCount: problems.value === undefined ? null : problemEntries(own).length,
           services: rows.map((row) => {
