@@ -34,6 +34,7 @@ export const COMMANDS = {
   'cluster:export': () => import('./cluster/export.ts').then((m) => m.ClusterExportCommand),
   'cluster:init': () => import('./cluster/init.ts').then((m) => m.ClusterInitCommand),
   'cluster:inspect': () => import('./cluster/inspect.ts').then((m) => m.ClusterInspectCommand),
+  'cluster:patch': () => import('./cluster/patch.ts').then((m) => m.ClusterPatchCommand),
   'cluster:restore': () => import('./cluster/restore.ts').then((m) => m.ClusterRestoreCommand),
   'cluster:rotate-data-key': () =>
     import('./cluster/rotate-data-key.ts').then((m) => m.ClusterRotateDataKeyCommand),

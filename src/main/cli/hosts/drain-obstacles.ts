@@ -11,7 +11,7 @@ import {
 } from '../../../shared/wire/gen/types.ts';
 import type { NamedVolume, NodeVolumeAbilities } from '../../../shared/wire/gen/volumes.ts';
 
-function allowedNodes({ placement }: Task['spec'], targets: readonly Node[]): Node[] {
+export function allowedNodes({ placement }: Task['spec'], targets: readonly Node[]): Node[] {
   const { constraints = [], platforms = [] } = placement ?? {};
   return targets
     .filter(constraintTest(constraints))
@@ -81,16 +81,18 @@ function shortages(task: Task, node: Node, others: readonly Task[]): string[] {
   ];
 }
 
+type Unplaced = { readonly service: string; readonly lacking: string };
+
 /**
  * Assigns the node's replicas to the targets, those with the fewest choices and the largest first. The scheduler may
- * choose differently, so a tight fit can still fail.
+ * choose differently, so a tight fit can still fail. Returns the replicas that are left, with what they lack.
  */
-export function whyNoRoom(
+export function replicasWithoutRoom(
   home: Node,
   targets: readonly Node[],
   services: readonly Service[],
   tasks: readonly Task[],
-): readonly string[] {
+): readonly Unplaced[] {
   const live = tasks.filter(({ status }) => status.state <= TaskState.RUNNING);
   const byNode = Map.groupBy(live, ({ nodeId }) => nodeId);
   const moving = (byNode.get(home.id) ?? []).flatMap((task) => {
@@ -103,19 +105,25 @@ export function whyNoRoom(
     (a, b) =>
       a.nodes.length - b.nodes.length || b.memoryBytes - a.memoryBytes || b.nanoCpus - a.nanoCpus,
   );
-  const causes = new Set<string>();
+  const left: Unplaced[] = [];
   for (const { task, spec, nodes } of moving) {
     const lackOf = (node: Node): string[] => shortages(task, node, byNode.get(node.id) ?? []);
     const target = nodes.find((node) => lackOf(node).length === 0);
     if (target !== undefined) byNode.getOrInsert(target.id, []).push(task);
     else if (nodes.length > 0) {
       const lacking = [...new Set(nodes.flatMap(lackOf))].join(', ');
-      causes.add(
-        `service ${spec.annotations.name} would lose replicas, because the other nodes have no room for them (${lacking}); scale it down, or add a node`,
-      );
+      left.push({ service: spec.annotations.name, lacking });
     }
   }
-  return [...causes];
+  return left;
+}
+
+export function whyNoRoom(...facts: Parameters<typeof replicasWithoutRoom>): readonly string[] {
+  const causes = replicasWithoutRoom(...facts).map(
+    ({ service, lacking }) =>
+      `service ${service} would lose replicas, because the other nodes have no room for them (${lacking}); scale it down, or add a node`,
+  );
+  return [...new Set(causes)];
 }
 
 /** A node that has not reported its abilities is no obstacle yet. Disk space is the leader's check (VMOV69). */

@@ -83,6 +83,12 @@ export class Locator {
     return id in byNode || (managerStatus !== undefined && managers.length > 0);
   }
 
+  /** Makes `find` try again the addresses that have failed. */
+  forgetFailures(): void {
+    for (const [address, { error }] of this.#probes)
+      if (error !== undefined) this.#probes.delete(address);
+  }
+
   /** Tries one address at a time, because ssh may prompt. */
   async find(node: Node): Promise<Located> {
     const { managers, given, byNode } = this.#known;

@@ -9,7 +9,7 @@ import { Code, unless } from '../../../shared/rpc/errors.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import { NodeStatusState, PortConfigProtocol } from '../../../shared/wire/gen/types.ts';
 
-const CALL = { timeoutMs: 15_000 } as const;
+export const CALL = { timeoutMs: 15_000 } as const;
 /** The managers report at different moments, so a busy cluster's lag is rarely 0. */
 const LAG_MAX = 100;
 
@@ -86,6 +86,12 @@ export function whyNotServing(
     (each) => health.isUsed(each) && !open.has(`${each.port}/${each.kind}`),
   );
   return closed && `node ${name} does not serve port ${closed.port}`;
+}
+
+export function roleOf({ managers }: Health, { id }: Node): string {
+  const member = managers.members.find(({ nodeId }) => nodeId === id);
+  if (member === undefined) return 'worker';
+  return member.leads ? 'leader' : 'manager';
 }
 
 /** Managers that are down, the other followers, the leader, and then the workers. */

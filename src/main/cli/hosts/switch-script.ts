@@ -8,6 +8,7 @@ export const WORK_DIR = '/usr/local/lib/skein-upgrade';
 /** In memory, and only for root. */
 export const RUN_DIR = '/run/skein-upgrade';
 export const TRAFFIC_DIR = `${STATE_DIR}/worker/traffic`;
+/** Also runs the jobs of `cluster patch`, so that each command waits for the other's. */
 export const SWITCH_UNIT = 'skein-upgrade';
 
 /** How long a process must run before it counts as started. */

@@ -1,18 +1,12 @@
 /** What `cluster upgrade` does on one host, over SSH. */
-import { setTimeout as sleep } from 'node:timers/promises';
-import { ClientError } from '../../../shared/client/errors.ts';
-import { Outage } from '../../../shared/client/outage.ts';
 import { shellQuote } from '../../../shared/kit/shell-quote.ts';
-import { Code, RpcError } from '../../../shared/rpc/errors.ts';
-import { realEnv } from '../../env.ts';
-import type { SshAddress } from '../../cluster/ssh/address.ts';
-import { runScript } from '../../cluster/ssh/script.ts';
 import { TRAFFIC_ARGUMENT } from '../../network/traffic/locate.ts';
 import { CommandError } from '../command-error.ts';
 import { valuesOf } from '../setup/facts.ts';
 import { installPackage, type Package, stagePackage } from '../setup/install.ts';
 import { NEEDRESTART_SCRIPT, ROLES, unitName } from '../setup/units.ts';
 import { type Build, buildOf } from './build.ts';
+import { ClaimedHost, type JobResult, valueOf } from './claim.ts';
 import {
   RUN_DIR,
   type Switch,
@@ -21,8 +15,6 @@ import {
   TRAFFIC_DIR,
   WORK_DIR,
 } from './switch-script.ts';
-
-const POLL_MS = 1000;
 
 export type Binary = { readonly build: Build; readonly sha256: string };
 
@@ -35,8 +27,6 @@ export type Installation = Binary & {
   /** The checksum of the package from which a finished upgrade took this binary. */
   readonly packageSha256: string | undefined;
 };
-
-export type Switched = { readonly result: string; readonly log: readonly string[] };
 
 /** Sets `unit`, `pid`, `path` and `binary`. The file at `path` may be newer than the binary that runs. */
 const FIND_BINARY = `unit= pid=0 path= binary=
@@ -73,34 +63,10 @@ for each in $(ls ${TRAFFIC_DIR} 2>/dev/null | grep '\\.listeners$' | cut -d. -f1
   fi
 done`;
 
-const LOCK = `mkdir -p -m 700 ${RUN_DIR}; exec 9>${RUN_DIR}/lock; flock 9`;
-
-const valueOf = (output: string, key: string): string => valuesOf(output, key)[0] ?? '';
-
-export class UpgradeHost {
-  readonly address: SshAddress;
-  readonly #owner: string;
-
-  /** @param owner identifies this run of the command, as `ID USER` */
-  constructor(address: SshAddress, owner: string) {
-    this.address = address;
-    this.#owner = shellQuote(owner);
-  }
-
-  #run(action: string, script: string, input = ''): Promise<string> {
-    return runScript(this.address, script, { action, asRoot: true, input });
-  }
-
-  /** The start of each script that changes the host (UPG5). */
-  get #asOwner(): string {
-    return `${LOCK}
-owner=$(cat ${RUN_DIR}/owner) || { echo 'the host has rebooted; run the command again' >&2; exit 1; }
-[ "$owner" = ${this.#owner} ] || { echo "another upgrade, by \${owner#* }, has taken over" >&2; exit 1; }`;
-  }
-
+export class UpgradeHost extends ClaimedHost {
   /** Changes nothing. @throws CommandError if the node runs in another way */
   async inspect(): Promise<Installation> {
-    const output = await this.#run('inspect the installation', INSPECT);
+    const output = await this.run('inspect the installation', INSPECT);
     const build = buildOf(valueOf(output, 'version'));
     if (build === undefined) {
       throw new CommandError(
@@ -120,23 +86,14 @@ owner=$(cat ${RUN_DIR}/owner) || { echo 'the host has rebooted; run the command 
 
   /** Undefined if only the daemon's own build accepts connections (UPG9). */
   async whyNotHandedOver(): Promise<string | undefined> {
-    const output = await this.#run('inspect the traffic process', FIND_OTHER_BUILDS);
+    const output = await this.run('inspect the traffic process', FIND_OTHER_BUILDS);
     if (valueOf(output, 'other') === '') return undefined;
     return `the traffic process of another build still serves the ports of ${this.address.text}`;
   }
 
-  /** From now on, no earlier run can change this host. */
-  async claim(): Promise<void> {
-    await this.#run('begin the upgrade', `${LOCK}\nprintf %s ${this.#owner} >${RUN_DIR}/owner`);
-  }
-
-  async requireClaim(): Promise<void> {
-    await this.#run('continue the upgrade', this.#asOwner);
-  }
-
   /** Uploads the package and runs its binary once. The node is not affected. */
   async stage(upload: Package): Promise<Binary> {
-    const script = `${this.#asOwner}
+    const script = `${this.asOwner}
 mkdir -p ${WORK_DIR}
 install -m 755 "$binary" ${WORK_DIR}/next
 binary=${WORK_DIR}/next
@@ -151,38 +108,16 @@ ${DESCRIBE}`;
   }
 
   /** @param unlockKey empty without autolock */
-  async switchBinary(job: Omit<Switch, 'address'>, unlockKey: string): Promise<Switched> {
-    const script = `${this.#asOwner}
+  async switchBinary(job: Omit<Switch, 'address'>, unlockKey: string): Promise<JobResult> {
+    const script = `${this.asOwner}
 ${job.isUndo ? '' : `${FIND_BINARY}\ninstall -m 755 "$binary" ${WORK_DIR}/previous`}
 cd ${RUN_DIR}
 rm -f result log
 printf %s ${shellQuote(switchScript({ ...job, address: this.address }))} >switch
 cat >key
 [ $(wc -c <key) = ${unlockKey.length} ] && systemd-run --quiet --collect --unit ${SWITCH_UNIT} /bin/sh ${RUN_DIR}/switch || { rm key; exit 1; }`;
-    await this.#run('restart the node', script, unlockKey);
+    await this.run('restart the node', script, unlockKey);
     return this.untilIdle();
-  }
-
-  /** Waits until no switch runs, also across a lost connection. Returns the result of the last one. */
-  async untilIdle(onBusy?: () => void): Promise<Switched> {
-    const script = `if systemctl is-active --quiet ${SWITCH_UNIT}; then echo busy=yes; exit; fi
-for file in result log; do sed "s/^/$file=/" ${RUN_DIR}/$file 2>/dev/null | tail -n 12; done`;
-    const outage = new Outage(realEnv.nowMs, {
-      givenUp: (why) => `${why}. The host finishes its restart by itself; run the command again`,
-    });
-    for (let polls = 0; ; polls += 1) {
-      try {
-        const output = await this.#run('follow the upgrade', script);
-        if (valueOf(output, 'busy') === '')
-          return { result: valueOf(output, 'result'), log: valuesOf(output, 'log') };
-        outage.over();
-        if (polls === 0) onBusy?.();
-      } catch (error) {
-        if (!(error instanceof ClientError)) throw error;
-        outage.goesOn(new RpcError(Code.UNAVAILABLE, error.message));
-      }
-      await sleep(POLL_MS);
-    }
   }
 
   /** A Debian package is installed only now that its binary has proved to work. Its scripts restart nothing then. */
@@ -191,11 +126,11 @@ for file in result log; do sed "s/^/$file=/" ${RUN_DIR}/$file 2>/dev/null | tail
       await this.requireClaim();
       await installPackage(this.address, upload);
     }
-    const script = `${this.#asOwner}
+    const script = `${this.asOwner}
 mkdir -p ${WORK_DIR}; cd ${WORK_DIR}
 rm -f next previous stopped
 ${NEEDRESTART_SCRIPT}
 echo ${shellQuote(`${sha256} ${upload.sha256}`)} >installed`;
-    await this.#run('finish the upgrade', script);
+    await this.run('finish the upgrade', script);
   }
 }

@@ -9,6 +9,7 @@ import type { Node } from '../../../shared/wire/gen/objects.ts';
 import { CommandError, ExitCode } from '../command-error.ts';
 import { inspectHost } from '../setup/facts.ts';
 import { type Build, isOlder } from './build.ts';
+import { claimAll, type JobResult } from './claim.ts';
 import {
   type Health,
   inRestartOrder,
@@ -20,7 +21,7 @@ import {
 } from './readiness.ts';
 import { whyQuorumNeeds } from '../restart-quorum.ts';
 import { WORK_DIR } from './switch-script.ts';
-import type { Binary, Switched } from './upgrade-host.ts';
+import type { Binary } from './upgrade-host.ts';
 import { isCurrent, type Step, type UpgradePlan } from './upgrade-plan.ts';
 
 const POLL_MS = 1000;
@@ -65,9 +66,7 @@ export class Upgrade {
   /** Returns the new version of each node that was restarted. */
   async run(): Promise<ReadonlyMap<Node, string>> {
     const { hosts, steps } = this.#plan;
-    for (const host of hosts) await host.claim();
-    for (const host of hosts) await host.untilIdle();
-    for (const host of hosts) await host.requireClaim();
+    await claimAll(hosts);
     const staged: Staged[] = [];
     // Another run may have continued while this one waited for its confirmation.
     for (const step of steps)
@@ -216,7 +215,7 @@ export class Upgrade {
     step: Step,
     ports: readonly Port[],
     cause: string,
-    { result, log }: Switched,
+    { result, log }: JobResult,
   ): Promise<CommandError> {
     const { node, installed } = step;
     let aftermath =

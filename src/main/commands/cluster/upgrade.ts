@@ -7,6 +7,7 @@ import { CommandError, ExitCode } from '../../cli/command-error.ts';
 import { confirm, yesFlag } from '../../cli/confirm.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { hostFlag, Locator } from '../../cli/hosts/locate.ts';
+import { skipFlag } from '../../cli/hosts/survey.ts';
 import { isCurrent, planText, planUpgrade } from '../../cli/hosts/upgrade-plan.ts';
 import { backUpState } from '../../cli/hosts/upgrade-backup.ts';
 import { resultText, Upgrade } from '../../cli/hosts/upgrade.ts';
@@ -37,11 +38,7 @@ export class ClusterUpgradeCommand extends ClientCommand {
       description:
         "Skein's Debian package, archive, binary or release directory to install (default: this command's version)",
     }),
-    skip: Flags.string({
-      description: 'Host name or ID of a node to leave as it is; repeatable',
-      multiple: true,
-      multipleNonGreedy: true,
-    }),
+    ...skipFlag,
     'dry-run': Flags.boolean({ description: 'Only show the plan' }),
     'allow-downgrade': Flags.boolean({
       description: "Install an older build, if it can read the nodes' state",

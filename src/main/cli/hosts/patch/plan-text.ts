@@ -1,0 +1,94 @@
+/** The plan of `cluster patch`, as the user sees it. */
+import { nodeName } from '../../../../shared/client/diagnosis/diagnosis.ts';
+import type { Warning } from '../../../../shared/client/consequences/check.ts';
+import { sizeText } from '../../../../shared/kit/size-text.ts';
+import { volumeTitle } from '../../../../shared/model/data/volume-titles.ts';
+import type { Node } from '../../../../shared/wire/gen/objects.ts';
+import { warningsOf } from '../../present/plan.ts';
+import { tableOf } from '../../present/table.ts';
+import { roleOf } from '../readiness.ts';
+import { isOut, type Move, type Plan, type Step } from './plan.ts';
+import { isDrained, type State } from './state.ts';
+
+export const serversText = (count: number): string =>
+  count === 1 ? '1 server' : `${count} servers`;
+
+/** The names of the packages only add a hint to the plan. */
+function packagesText({ packages, reboots }: Step): string {
+  if (!reboots) return 'up to date';
+  if (packages.length === 0) return 'installed, but not rebooted';
+  const notable = [
+    ...(packages.some((name) => name.startsWith('linux-image-')) ? ['the kernel'] : []),
+    ...packages.filter((name) => /^(?:docker\.io|docker-ce|containerd(?:\.io)?)$/.test(name)),
+  ];
+  return `${packages.length}${notable.length > 0 ? `, with ${notable.join(' and ')}` : ''}`;
+}
+
+function moveText({ volumes, target }: Move): string {
+  const bytes = volumes.reduce((sum, { size }) => sum + (size?.bytes ?? 0), 0);
+  const size = bytes > 0 ? ` (${sizeText(bytes)})` : '';
+  const verb = volumes.length === 1 ? 'moves to its' : 'move to their';
+  return `${volumes.map(volumeTitle).join(', ')}${size} ${verb} standby on ${nodeName(target)}`;
+}
+
+function effectsText(step: Step): string {
+  const { node, moves, waiting, progress, reboots, drains } = step;
+  const verb = waiting.length === 1 ? 'waits' : 'wait';
+  return [
+    progress !== undefined &&
+      `an earlier run has ${isOut(step) ? 'left it drained' : 'not finished'}`,
+    reboots &&
+      !drains &&
+      (isDrained(node) ? 'stays drained' : 'not drained, because no other node takes tasks'),
+    ...moves.map(moveText),
+    waiting.length > 0 && `${waiting.join(', ')} ${verb} until it returns`,
+  ]
+    .filter(Boolean)
+    .join('; ');
+}
+
+function notesOf({ steps }: Plan, state: State): readonly Warning[] {
+  const rebooted = steps.filter(({ reboots }) => reboots);
+  const isPublic = rebooted.some(({ node }) =>
+    state.ports.some(({ nodeId }) => nodeId === node.id),
+  );
+  const notes = [
+    state.managers.members.length < 3 &&
+      rebooted.some(({ node }) => node.managerStatus !== undefined) &&
+      'with fewer than three managers, deploys, scheduled jobs, backups, alerts and the replacement of failed tasks pause while one reboots',
+    isPublic &&
+      state.nodes.length > 1 &&
+      state.dnsHosts.length === 0 &&
+      'Skein manages no DNS records here, so visitors reach a server while it reboots, unless a load balancer checks it',
+    rebooted.some(({ moves }) => moves.length > 0) &&
+      'a service is down while the last changes of its volumes are copied. If that takes longer than a reboot, add --leave-volumes',
+  ];
+  return [
+    ...new Set(steps.flatMap(({ warnings }) => warnings)),
+    ...notes.flatMap((note) => (note === false ? [] : { note })),
+  ];
+}
+
+export function planText(
+  plan: Plan,
+  state: State,
+  skipped: readonly Node[],
+  width: number | undefined,
+): string {
+  const rowOf = (node: Node, packages: string, effects = ''): readonly string[] => [
+    nodeName(node),
+    roleOf(state, node),
+    packages,
+    effects,
+  ];
+  const rows = [
+    ...plan.steps.map((step) => rowOf(step.node, packagesText(step), effectsText(step))),
+    ...plan.current.map((node) => rowOf(node, 'up to date')),
+    ...skipped.map((node) => rowOf(node, 'skip')),
+  ];
+  const columns = ['node', 'role', 'packages', 'effects'].map((title, at) => ({
+    title,
+    cell: (row: readonly string[]) => row[at] ?? '',
+  }));
+  return tableOf(rows, columns, width) + warningsOf(notesOf(plan, state));
+}

@@ -1,0 +1,68 @@
+/** What `cluster patch` reads from the cluster, for its plan and during every wait. */
+import type { Cluster } from '../../../../shared/client/cluster.ts';
+import { asksForOverlap } from '../../../../shared/model/data/data-sharing.ts';
+import { UNREPORTED } from '../../../../shared/model/data/data.ts';
+import { stopCauseOf, updateConfigOf } from '../../../../shared/model/services/routed-updates.ts';
+import { Code, unless } from '../../../../shared/rpc/errors.ts';
+import type { DnsHost } from '../../../../shared/wire/gen/dns.ts';
+import type { Node, Service, Task } from '../../../../shared/wire/gen/objects.ts';
+import type { ServiceCondition } from '../../../../shared/wire/gen/problems.ts';
+import { NodeSpecAvailability, type ServiceSpec } from '../../../../shared/wire/gen/specs.ts';
+import { TaskState } from '../../../../shared/wire/gen/types.ts';
+import type { NamedVolume } from '../../../../shared/wire/gen/volumes.ts';
+import { CommandError } from '../../command-error.ts';
+import { CALL, type Health, readHealth } from '../readiness.ts';
+
+export type State = Health & {
+  readonly services: readonly Service[];
+  readonly conditions: readonly ServiceCondition[];
+  readonly tasks: readonly Task[];
+  readonly volumes: readonly NamedVolume[];
+  /** The hosts whose DNS records the cluster manages. */
+  readonly dnsHosts: readonly DnsHost[];
+};
+
+export async function readState(cluster: Cluster): Promise<State> {
+  const { control, problems, volumes, dns } = cluster;
+  const [health, { services }, { tasks }, judged, listed, managed] = await Promise.all([
+    readHealth(cluster),
+    control.ListServices({}, CALL),
+    control.ListTasks({}, CALL),
+    unless(Code.UNIMPLEMENTED, problems.ListServiceConditions({}, CALL)),
+    unless(Code.UNIMPLEMENTED, volumes.ListNamedVolumes({}, CALL)),
+    unless(Code.UNIMPLEMENTED, dns.ListHosts({}, CALL)),
+  ]);
+  if (judged === undefined || listed === undefined || managed === undefined) {
+    throw new CommandError(
+      'cannot patch the cluster: a manager is a Docker Engine, or runs an older version of Skein; run "skein cluster upgrade" first',
+    );
+  }
+  const { conditions } = judged;
+  return {
+    ...health,
+    services,
+    tasks,
+    conditions,
+    volumes: listed.volumes,
+    dnsHosts: managed.hosts,
+  };
+}
+
+export const isDrained = ({ spec }: Node): boolean =>
+  spec.availability === NodeSpecAvailability.DRAIN;
+
+/** The tasks of services that a node has been given, and that have not ended. */
+export const tasksOn = ({ tasks }: State, { id }: Node): readonly Task[] =>
+  tasks.filter(
+    ({ nodeId, serviceId, status: { state } }) =>
+      nodeId === id &&
+      serviceId !== '' &&
+      state >= TaskState.ASSIGNED &&
+      state <= TaskState.RUNNING,
+  );
+
+/** Whether an update would run a new task beside the old one. */
+export function startsFirst(spec: ServiceSpec, reported = UNREPORTED): boolean {
+  const config = updateConfigOf(spec, 'update');
+  return asksForOverlap(config) && stopCauseOf(spec, config, { reported }) === undefined;
+}
