@@ -151,7 +151,9 @@ const EXPECTED = {
   'an outage': ({ resources }) =>
     alertStates
       .among(resources)
-      .some(({ pending }) => pending?.firing.some(({ addresses }) => addresses.length > 0)),
+      .some(({ pending }) =>
+        pending?.firing.some(({ addresses, named }) => addresses.length > 0 && named.length > 0),
+      ),
   'a hold of heartbeats': (stored) =>
     internalSecrets(stored, 'backup-hold', BackupHold).some(
       ({ stopsHeartbeats }) => stopsHeartbeats,

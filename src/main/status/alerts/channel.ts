@@ -3,7 +3,7 @@ import { hostMs } from '../../../shared/kit/env.ts';
 import type { AlertMessage, AlertState } from '../../../shared/wire/gen/alerts.ts';
 import type { AlertsContext, Send } from './context.ts';
 import { type Action, type Input, Planner, type Timing } from './core/planner.ts';
-import { delivered, dropped, failed, queued, recorded } from './core/state.ts';
+import { delivered, dropped, failed, forgotten, queued, recorded } from './core/state.ts';
 import type { AlertEntry, StateChange } from '../alert-records/stored.ts';
 
 /** A message whose delivery cannot be recorded is repeated, but not more often than this. */
@@ -46,6 +46,7 @@ export class Channel {
     try {
       if (action.kind === 'queue') await write((state) => queued(state, action.message));
       else if (action.kind === 'send') await this.#deliver(entry, action.message);
+      else if (action.kind === 'forget') await write((state) => forgotten(state, action.checksums));
       else {
         await write(dropped);
         log.error({ alert }, 'dropped an alert message that could not be delivered for a day');

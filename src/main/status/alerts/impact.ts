@@ -17,12 +17,12 @@ const POLL_MS = 2000;
 type Facts = Pick<Input, 'outages' | 'reported' | 'addresses'>;
 
 function outageOf(site: SiteOutage, cause: Problem | undefined): Outage {
-  const { key, name, stack, since, causedBy } = site;
+  const { key, name, stack, since } = site;
   const names = site.services.map((service) => service.name);
   const what = names.length === 1 ? `service ${names[0]} is` : `services ${names.join(', ')} are`;
   const why = cause && `. Cause: ${cause.code} (${cause.kind} ${cause.name}): ${cause.reason}`;
   return {
-    ...Problem.create({ key, name, stack, since, causedBy }),
+    ...Problem.create({ key, name, stack, since, causedBy: cause?.key ?? site.causedBy }),
     code: OUTAGE,
     kind: stack === '' ? 'service' : 'stack',
     reason: `${what} down${why ?? ''}`,
@@ -42,6 +42,8 @@ export class Impact {
   readonly #term: JobTerm;
   #list: ProblemList | undefined;
   #facts: Facts = { outages: [], reported: new Set() };
+  /** By the key of the outage. */
+  #causes = new Map<string, Problem | undefined>();
   #againMs = 0;
 
   constructor(term: JobTerm) {
@@ -63,15 +65,17 @@ export class Impact {
   }
 
   #outagesOf({ outages, problems }: ProblemList): Outage[] {
-    const known = new Map(this.#facts.outages.map((outage) => [outage.key, outage]));
+    const known = this.#causes;
+    this.#causes = new Map();
     const byKey = new Map(problems.map((problem) => [problem.key, problem]));
     return outages.map((site) => {
-      const cause = byKey.get(site.causedBy);
-      const outage = outageOf(site, cause);
+      const listed = byKey.get(site.causedBy);
       // While the tasks start, the problem that stopped them is no longer listed.
-      const isStarting = cause === undefined || cause.code === 'not-ready';
-      const { causedBy, reason } = (isStarting && known.get(site.key)) || outage;
-      return { ...outage, causedBy, reason };
+      const isStarting = listed === undefined || listed.code === 'not-ready';
+      const earlier = isStarting ? known.get(site.key) : undefined;
+      const cause = earlier === undefined || earlier.code === 'not-ready' ? listed : earlier;
+      this.#causes.set(site.key, cause);
+      return outageOf(site, cause);
     });
   }
 }

@@ -8,7 +8,7 @@ import { Alert, type AlertMessage, AlertState } from '../../../shared/wire/gen/a
 import { Problem, SiteOutage } from '../../../shared/wire/gen/problems.ts';
 import type { Outage } from './core/outage.ts';
 import { FLAP_HOLD_MAX_MS, GIVE_UP_MS, Planner, timingOf } from './core/planner.ts';
-import { delivered, dropped, failed, OPEN_MAX, queued } from './core/state.ts';
+import { delivered, dropped, failed, forgotten, OPEN_MAX, queued } from './core/state.ts';
 
 const MINUTE = 60_000;
 const STEP_MS = 5000;
@@ -66,6 +66,7 @@ class World {
     this.#planner.observe({ alert, state, problems, outages, reported, isComplete }, nowMs);
     const action = this.#planner.next({ alert, state }, nowMs + this.hostErrorMs);
     if (action?.kind === 'queue') this.state = queued(state, action.message);
+    if (action?.kind === 'forget') this.state = forgotten(state, action.checksums);
     if (action?.kind === 'drop') this.state = dropped(state);
     if (action?.kind !== 'send') return;
     this.attemptsMs.push(nowMs);
@@ -192,6 +193,38 @@ test('[ALR2] a cause is due when its symptom is', () => {
   world.add('api', { code: 'crashing', causedBy: 'node' });
   world.run(45_000);
   assert.deepEqual(world.changes, [['+node']]);
+});
+
+test('[ALR2] a later crash is sent although its cause is open, unless that has named it', () => {
+  const world = new World({ only: ['crashing'] });
+  const crash = { code: 'crashing', kind: 'service' };
+  world.add('mail', crash);
+  world.add('worker', { ...crash, causedBy: 'mail' });
+  world.run(60 * MINUTE);
+  world.elect();
+  world.add('api', { ...crash, causedBy: 'mail' });
+  world.run(60 * MINUTE);
+  assert.deepEqual(world.changes, [['+mail'], ['+api']]);
+});
+
+test('[ALR95] a new address is among the five that a message names, and a large outage is sent once', () => {
+  const world = new World();
+  const down = (count: number): void => {
+    const names = Array.from({ length: count }, (_, index) => `s${index}`);
+    const site = SiteOutage.create({
+      services: names.map((name) => ({ name })),
+      addresses: names.map((name) => ({ name: `${name}.test`, service: name })),
+    });
+    const outage = Problem.create({ key: 'o', code: 'outage' });
+    world.outages = [{ ...outage, addresses: [], next: '', site }];
+    world.run(5 * MINUTE);
+  };
+  for (const count of [7, 8, 1000]) down(count);
+  assert.deepEqual(
+    world.received.map(({ firing }) => firing[0]?.addresses[0]),
+    ['s0.test', 's7.test', 's8.test'],
+  );
+  assert.ok(AlertState.encode(world.state).length < 2000);
 });
 
 test('[ALR2] the alert of a node names the services that have not recovered elsewhere', () => {

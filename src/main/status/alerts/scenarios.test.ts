@@ -162,8 +162,12 @@ class Shop extends Fleet {
   }
 
   crashApi(): void {
+    this.crash('api');
+  }
+
+  crash(name: string): void {
     const rows = this.store.view((view) =>
-      view.tasks.byService('api').map(({ id, state }) => ({ id, state })),
+      view.tasks.byService(name).map(({ id, state }) => ({ id, state })),
     );
     for (const { id, state } of rows)
       if (state === TaskState.RUNNING) this.endTask(id, TaskState.FAILED);
@@ -454,7 +458,7 @@ for (const seconds of [40, 60, 90, 200]) {
   });
 }
 
-test('[ALR15] a failed migration is sent only once the previous release no longer serves', async () => {
+test('[ALR15] a failed migration that its deploy has reported is not sent during a later outage', async () => {
   const shop = await Shop.start();
   const release = { number: 2, time: shop.now, changed: ['migrate'], jobs: ['migrate'] };
   await shop.deploy('migrate', 'crash 100', {
@@ -466,7 +470,53 @@ test('[ALR15] a failed migration is sent only once the previous release no longe
   assert.deepEqual([shop.codes, shop.messages], [['job-failed'], []]);
   shop.setState('n1', DOWN);
   await shop.pass(5 * MINUTE);
-  assert.deepEqual(shop.alerts.slice(1), [['job-failed migrate']]);
+  assert.deepEqual(shop.alerts, [['node-down n1', 'outage shop']]);
+});
+
+test('[PRB26] a failed job is the cause of a task that waits, but not of a crash', async () => {
+  const shop = await Shop.start();
+  const labels = withNeeds({ ...STACK, ...ROUTE }, [{ name: 'migrate', condition: 'completed' }]);
+  await shop.deploy('api', 'v1', { ...API, annotations: { labels } });
+  await shop.deploy('migrate', 'crash 100', { ...JOB, annotations: { labels: STACK } });
+  shop.crashApi();
+  await shop.pass(1000);
+  const job = Problem.create({ code: 'job-failed', kind: 'service', objectId: 'migrate' });
+  const causes = ['waiting', 'out-of-memory'].map((code) => {
+    const problem = Problem.create({ code, kind: 'service', objectId: 'api' });
+    return shop.store.view((view) => new Causes(view, [job, problem]).of(problem)?.code);
+  });
+  assert.deepEqual(causes, ['job-failed', undefined]);
+});
+
+test('[ALR95] [ALR96] an outage of a needed service hides no crash of the site, also after a recovery', async () => {
+  const shop = await Shop.start();
+  const labels = withNeeds({ ...STACK, ...ROUTE }, [{ name: 'mail', condition: 'started' }]);
+  await shop.deploy('mail', 'relay', { mode: ONE, annotations: { labels: STACK } });
+  await shop.deploy('api', 'v1', { ...API, annotations: { labels } });
+  await shop.pass(MINUTE);
+  const startedMs = shop.env.nowMs();
+  const stopCrashing = shop.time.turns.every(TICK_MS, () => shop.crash('mail'));
+  for (const isBroken of [false, true, false, true]) {
+    shop.isApiBroken = isBroken;
+    await shop.pass((isBroken ? 3 : 33) * MINUTE);
+    shop.elect();
+  }
+  assert.deepEqual(
+    shop.messages.map(
+      (each) => /^OUTAGE stack shop \((.*)\)/m.exec(PAYLOADS.ntfy(each, ORIGIN).body)?.[1],
+    ),
+    ['shop.example.com needs a service that is down', 'shop.example.com', 'shop.example.com'],
+  );
+  shop.isApiBroken = false;
+  stopCrashing();
+  await shop.pass(10 * MINUTE);
+  const ended = shop.messages
+    .flatMap(({ resolved }) => resolved)
+    .filter(({ code }) => code === 'outage');
+  assert.deepEqual(
+    ended.map(({ sinceMs }) => sinceMs - startedMs < MINUTE),
+    [true],
+  );
 });
 
 test('[ALR93] a standing problem of a service is not named as the cause of its outage', async () => {

@@ -60,9 +60,10 @@ export class Causes {
     if (kind === 'volume') return this.#downNode(this.#nodesOfVolume(objectId));
     const service = kind === 'service' ? this.#view.services.get(objectId) : undefined;
     if (service === undefined) return undefined;
-    // A task that crashes runs on a node that is up.
+    // A task that crashes runs on a node that is up, and waits for no job.
     const lost = isCrash(code) ? undefined : this.#lostNode(service);
-    return this.#downNode(downNodeIds) ?? lost ?? this.#outsideCause(service);
+    const mayWait = !isCrash(code) && !this.#serves(service);
+    return this.#downNode(downNodeIds) ?? lost ?? this.#outsideCause(service, mayWait);
   }
 
   /** The root cause of whatever is wrong with a service. */
@@ -91,10 +92,10 @@ export class Causes {
     return node === undefined || this.#serves(service) ? undefined : node;
   }
 
-  #outsideCause(service: Service): Problem | undefined {
+  #outsideCause(service: Service, mayWait: boolean): Problem | undefined {
     const needs = needsOf(service.spec.annotations.labels);
     if (needs.length === 0) return undefined;
-    const awaited = this.#serves(service) ? [] : needs;
+    const awaited = mayWait ? needs : [];
     const others = [
       ...neededBy(this.#view, service).slice(1),
       ...awaited.flatMap(({ name }) => this.#view.services.byName(name) ?? []),

@@ -31,9 +31,11 @@ const asJson = (value: unknown): Payload => ({
 const iso = (ms: number): string => timeText(timestampOf(ms));
 
 function itemJson(item: AlertItem): object {
-  const { key, code, kind, name, stack, sinceMs, addresses, causedBy } = item;
+  const { key, code, kind, name, stack, sinceMs, addresses, dependentAddresses, causedBy } = item;
   const common = { key, code, kind, name, stack: stack || null, since: iso(sinceMs) };
-  return isOutage(item) ? { ...common, addresses, causedBy: causedBy || null } : common;
+  return isOutage(item)
+    ? { ...common, addresses, dependentAddresses, causedBy: causedBy || null }
+    : common;
 }
 
 function json(message: AlertMessage, origin: Origin): Payload {

@@ -4,18 +4,24 @@
  */
 import { backoffMs } from '../../../../shared/kit/backoff.ts';
 import { isMuted } from '../../../../shared/model/monitoring/alerts.ts';
-import { classOf, outagesFirst } from '../../../../shared/model/monitoring/problems.ts';
+import {
+  classOf,
+  isCrash,
+  outagesFirst,
+  type ProblemClass,
+} from '../../../../shared/model/monitoring/problems.ts';
 import { durationMs, millisOf } from '../../../../shared/model/time.ts';
 import {
   type Alert,
-  AlertItem,
+  type AlertItem,
   AlertMessage,
   type AlertState,
 } from '../../../../shared/wire/gen/alerts.ts';
 import type { Problem } from '../../../../shared/wire/gen/problems.ts';
+import { Failures, namedBy, type Timed } from './failures.ts';
+import { addressesOf, detailsOf, grownItem, itemOf, storedAddress } from './items.ts';
 import { isOutage, OUTAGE, type Outage } from './outage.ts';
 import { allowsHeartbeats, FLAP_MEMORY_MS, OPEN_MAX } from './state.ts';
-import { clip } from './text.ts';
 
 const RETRY = { firstMs: 5000, maxMs: 300_000 } as const;
 export const AFTER_DEFAULT_MS = 120_000;
@@ -27,8 +33,6 @@ export const FLAP_HOLD_MAX_MS = 1_800_000;
 
 /** Only so many problems of a message have a reason and a command, which bounds its stored size. */
 const DETAILED_MAX = 50;
-const ADDRESSES_MAX = 5;
-const ADDRESS_BYTES_MAX = 128;
 
 export type Timing = {
   /** How long a problem must last. */
@@ -40,6 +44,8 @@ export type Timing = {
   /** How long a problem that was not sent must be absent for its delay to begin again. */
   readonly gapMs: number;
 };
+
+type Delays = Pick<Timing, 'afterMs' | 'windowMs'>;
 
 const between = (min: number, value: number, max: number): number =>
   Math.min(max, Math.max(min, value));
@@ -72,6 +78,8 @@ export type Action =
   /** Store the message as pending. */
   | { readonly kind: 'queue'; readonly message: AlertMessage }
   | { readonly kind: 'send'; readonly message: AlertMessage }
+  /** Forget that these failures were named, so that their return is sent. */
+  | { readonly kind: 'forget'; readonly checksums: readonly number[] }
   /** Give up on the pending message. */
   | { readonly kind: 'drop' };
 
@@ -93,9 +101,14 @@ const objectOf = ({ key }: { readonly key: string }): string => key.slice(key.in
 const isAbout = (item: AlertItem, outage: Outage): boolean =>
   outage.stack === '' ? objectOf(item) === objectOf(outage) : item.stack === outage.stack;
 
+/** A deploy, a drain or a move causes it, so it is expected to end by itself. */
+const isPlanned = (entry: Pick<Problem, 'key'> | Outage): boolean =>
+  'site' in entry && entry.site.operation !== '';
+
 export class Planner {
   readonly #timing: Timing;
   readonly #newId: () => string;
+  readonly #failures: Failures;
   /** The problems that exist, or did until less than `gapMs` ago. */
   readonly #seen = new Map<string, Seen>();
   /** Since when a problem that was seen or sent is known to be absent. */
@@ -117,6 +130,7 @@ export class Planner {
   constructor(timing: Timing, newId: () => string) {
     this.#timing = timing;
     this.#newId = newId;
+    this.#failures = new Failures(timing.gapMs);
   }
 
   /** To be called regularly, also while an action is being carried out. */
@@ -125,8 +139,10 @@ export class Planner {
     [this.#observedMs, this.#problems, this.#outages] = [nowMs, problems, outages];
     this.#addresses = input.addresses;
     const listed = this.#see(input, nowMs);
-    const unsent = outages.filter(({ key }) => !listed.has(key));
+    const unsent = outages.filter((outage) => !listed.has(outage.key) && !isPlanned(outage));
     this.#ofOutages = new Set(unsent.map(({ causedBy }) => causedBy));
+    const wanted = outages.filter(({ key }) => listed.has(key));
+    this.#failures.observe(state.open, problems, wanted, nowMs);
     const sent = new Set([...state.open, ...(state.pending?.firing ?? [])].map(({ key }) => key));
     const present = listed.union(unconfirmedRecoveries(input, listed.difference(sent)));
     const tracked = sent.union(this.#seen);
@@ -193,7 +209,8 @@ export class Planner {
     if (pending === undefined) {
       this.#attempts = 0;
       this.#retryMs = 0;
-      return this.#compose(state);
+      const checksums = this.#failures.overSince(nowMs - FLAP_HOLD_MAX_MS);
+      return checksums.length > 0 ? { kind: 'forget', checksums } : this.#compose(state);
     }
     if (state.error !== '' && nowMs < this.#retryMs) return undefined;
     if (this.#attempts > 0 && nowMs - pending.createdMs >= GIVE_UP_MS) return { kind: 'drop' };
@@ -202,9 +219,18 @@ export class Planner {
     return { kind: 'send', message: pending };
   }
 
-  #timingFor({ key, code }: Pick<Problem, 'key' | 'code'>): Pick<Timing, 'afterMs' | 'windowMs'> {
+  #timingFor(entry: Pick<Problem, 'key' | 'code'>): Delays {
+    const { key, code } = entry;
+    if (code === OUTAGE) return this.#delaysOf(isPlanned(entry) ? 'ordinary' : 'urgent');
+    return this.#delaysOf(this.#ofOutages.has(key) ? 'urgent' : classOf(code).urgency);
+  }
+
+  #timingOfFailure({ service }: Timed): Delays {
+    return this.#delaysOf(service.operation === '' ? 'urgent' : 'ordinary');
+  }
+
+  #delaysOf(urgency: ProblemClass['urgency']): Delays {
     const { afterMs, windowMs } = this.#timing;
-    const urgency = code === OUTAGE || this.#ofOutages.has(key) ? 'urgent' : classOf(code).urgency;
     if (urgency === 'ordinary' || afterMs > AFTER_DEFAULT_MS) return this.#timing;
     return {
       afterMs: urgency === 'loss' ? 0 : Math.min(afterMs, URGENT.afterMs),
@@ -217,52 +243,96 @@ export class Planner {
     const resolved = state.open.flatMap((item) => this.#recoveryOf(item) ?? []);
     const room = OPEN_MAX - state.open.length + resolved.length;
     const open = new Set(state.open.map(({ key }) => key));
-    // After the all-clear, a failed deploy would read as a new incident (ALR92).
-    const recovered = new Set(resolved.filter(isOutage).map(({ stack }) => stack));
-    const isOverdue = ({ code, stack }: Problem): boolean =>
-      recovered.has(stack) && classOf(code).isOfDeploy;
-    const lasting = [...this.#seen.values()].filter(
-      ({ problem, fromMs, lastMs, isSymptom }) =>
-        !open.has(problem.key) &&
-        !(isSymptom && open.has(problem.causedBy)) &&
-        (lastMs - fromMs >= this.#timingFor(problem).afterMs || isOverdue(problem)),
-    );
-    if (resolved.length === 0 && (lasting.length === 0 || room <= 0)) {
+    const lasting = this.#lasting(open, resolved);
+    const failures = this.#failures
+      .unnamed(state.open)
+      .filter((each) => each.lastMs - each.fromMs >= this.#timingOfFailure(each).afterMs);
+    if (resolved.length + failures.length === 0 && (lasting.length === 0 || room <= 0)) {
       this.#windowEndMs = undefined;
       return undefined;
     }
+    const delays = [
+      ...lasting.map(({ problem }) => this.#timingFor(problem)),
+      ...resolved.filter(isOutage).map((item) => this.#timingFor(item)),
+      ...failures.map((each) => this.#timingOfFailure(each)),
+    ];
     this.#windowEndMs ??= nowMs + this.#timing.windowMs;
-    for (const each of [...lasting.map(({ problem }) => problem), ...resolved.filter(isOutage)])
-      this.#windowEndMs = Math.min(this.#windowEndMs, nowMs + this.#timingFor(each).windowMs);
+    for (const { windowMs } of delays)
+      this.#windowEndMs = Math.min(this.#windowEndMs, nowMs + windowMs);
     if (nowMs < this.#windowEndMs) return undefined;
-    const due = this.#dueOf(lasting).filter(({ problem }) => !open.has(problem.key));
-    if (due.length + resolved.length === 0) return undefined;
+    const fresh = failures.filter(({ lastMs }) => lastMs === nowMs);
+    const due = this.#dueOf(lasting, fresh, open).filter(({ problem }) => !open.has(problem.key));
+    if (due.length + resolved.length + fresh.length === 0) return undefined;
     this.#windowEndMs = undefined;
     for (const { key } of resolved) this.#seen.delete(key);
-    const symptoms = Map.groupBy(this.#problems, ({ causedBy }) => causedBy);
-    const firing = due
-      .toSorted(byImportance)
-      .slice(0, room)
-      .map((seen, index) => ({
-        ...itemOf(seen, flapsOf(state, seen, nowMs)),
-        ...(index < DETAILED_MAX && detailsOf(seen.problem, symptoms.get(seen.problem.key))),
-      }));
-    const down = new Set(this.#outages.map(({ key }) => key));
-    const ongoing = state.open.filter(({ key }) => down.has(key)).slice(0, DETAILED_MAX);
-    const omitted = due.length - firing.length;
+    const begun = this.#begun(state, due.toSorted(byImportance).slice(0, room));
+    const { grown, ongoing } = this.#continued(state, fresh);
+    const [firing, omitted] = [[...grown, ...begun], due.length - begun.length];
     const message = this.#message({ type: 'problems', firing, resolved, ongoing, omitted });
     return { kind: 'queue', message };
   }
 
-  /** A cause is sent with its outage and in place of its symptoms, however new it is. */
-  #dueOf(lasting: readonly Seen[]): Seen[] {
-    const isListed = ({ listedMs }: Seen): boolean => listedMs === this.#observedMs;
-    const due = new Set<Seen>();
-    for (const seen of lasting.filter(isListed)) {
-      if (!seen.isSymptom) due.add(seen);
-      const cause = this.#seen.get(seen.problem.causedBy);
-      if (cause !== undefined && isListed(cause)) due.add(cause);
+  /** What has lasted for its delay, and no message represents yet. */
+  #lasting(open: ReadonlySet<string>, resolved: readonly AlertItem[]): Seen[] {
+    // After the all-clear, a failed deploy would read as a new incident (ALR92).
+    const recovered = new Set(resolved.filter(isOutage).map(({ stack }) => stack));
+    const isOverdue = ({ code, stack }: Problem): boolean =>
+      recovered.has(stack) && classOf(code).isOfDeploy;
+    // A service that has run since its cause was sent, and now crashes, is a new failure.
+    const isNewCrash = ({ code, name }: Problem, lastMs: number): boolean =>
+      isCrash(code) &&
+      this.#observedMs - lastMs < this.#timing.gapMs &&
+      !this.#failures.covers(name);
+    return [...this.#seen.values()].filter(
+      ({ problem, fromMs, lastMs, isSymptom }) =>
+        !open.has(problem.key) &&
+        !(isSymptom && open.has(problem.causedBy) && !isNewCrash(problem, lastMs)) &&
+        (lastMs - fromMs >= this.#timingFor(problem).afterMs || isOverdue(problem)),
+    );
+  }
+
+  #begun(state: AlertState, due: readonly Seen[]): AlertItem[] {
+    const symptoms = Map.groupBy(this.#problems, ({ causedBy }) => causedBy);
+    return due.map((seen, index) => {
+      const { problem, sinceMs } = seen;
+      return {
+        ...itemOf(problem, sinceMs),
+        flaps: flapsOf(state, seen, this.#observedMs),
+        named: namedBy(problem, symptoms.get(problem.key)),
+        ...(index < DETAILED_MAX && detailsOf(problem, symptoms.get(problem.key))),
+      };
+    });
+  }
+
+  /** The open outages that continue. Those with a new failure are sent again. */
+  #continued(
+    { open }: AlertState,
+    fresh: readonly Timed[],
+  ): Record<'grown' | 'ongoing', AlertItem[]> {
+    const outages = new Map(this.#outages.map((outage) => [outage.key, outage]));
+    const failuresByKey = Map.groupBy(fresh, ({ key }) => key);
+    const [grown, ongoing]: [AlertItem[], AlertItem[]] = [[], []];
+    for (const item of open) {
+      const [outage, failures] = [outages.get(item.key), failuresByKey.get(item.key)];
+      if (outage === undefined) continue;
+      if (failures === undefined) ongoing.push({ ...item, ...addressesOf(outage), named: [] });
+      else grown.push(grownItem(outage, failures, grown.length < DETAILED_MAX));
     }
+    return { grown, ongoing: ongoing.slice(0, DETAILED_MAX) };
+  }
+
+  /** A cause is sent with its outage and in place of its symptoms, however new it is. */
+  #dueOf(lasting: readonly Seen[], fresh: readonly Timed[], open: ReadonlySet<string>): Seen[] {
+    const isListed = ({ listedMs }: Seen): boolean => listedMs === this.#observedMs;
+    const listed = lasting.filter(isListed);
+    const causes = [
+      ...listed.map(({ problem }) => problem),
+      ...fresh.map(({ service }) => service),
+    ];
+    const due = new Set([
+      ...listed.filter(({ isSymptom, problem }) => !isSymptom || open.has(problem.causedBy)),
+      ...causes.flatMap(({ causedBy }) => this.#seen.get(causedBy) ?? []).filter(isListed),
+    ]);
     // The service of a crash loop is up at some moments, which must not split its message in two.
     const keys = new Set([...due].map(({ problem }) => problem.key));
     const outages = lasting.filter(
@@ -278,11 +348,11 @@ export class Planner {
     if (endedMs === undefined || isDown) return undefined;
     const holdMs = Math.min(FLAP_HOLD_MAX_MS, this.#timing.holdMs * 4 ** item.flaps);
     if (this.#observedMs - endedMs < holdMs) return undefined;
-    const wanted = this.#addresses?.map((each) => clip(each, ADDRESS_BYTES_MAX)) ?? item.addresses;
+    const wanted = this.#addresses?.map(storedAddress) ?? item.addresses;
     const gone = item.addresses.filter((each) => !wanted.includes(each));
     const reason =
       gone.length === 0 ? '' : `${gone.join(', ')} was stopped or removed, and is not back`;
-    return { ...item, endedMs, reason };
+    return { ...item, endedMs, reason, named: [] };
   }
 
   #message(fields: Partial<AlertMessage>): AlertMessage {
@@ -314,37 +384,4 @@ const byImportance = (a: Seen, b: Seen): number =>
 function flapsOf({ recent }: AlertState, { problem }: Seen, nowMs: number): number {
   const last = recent.find(({ key }) => key === problem.key);
   return last !== undefined && nowMs - last.endedMs < FLAP_MEMORY_MS ? last.flaps + 1 : 0;
-}
-
-function itemOf({ problem, sinceMs }: Seen, flaps: number): AlertItem {
-  const { key, code, kind, name, stack, tasks } = problem;
-  return AlertItem.create({
-    key,
-    code,
-    kind,
-    name: clip(name, 128),
-    stack: clip(stack, 128),
-    sinceMs: Math.floor(sinceMs),
-    tasks,
-    flaps,
-    ...('addresses' in problem && {
-      addresses: problem.addresses
-        .slice(0, ADDRESSES_MAX)
-        .map((each) => clip(each, ADDRESS_BYTES_MAX)),
-      causedBy: problem.causedBy,
-    }),
-  });
-}
-
-function detailsOf(
-  problem: Problem | Outage,
-  symptoms: readonly Problem[] = [],
-): Pick<AlertItem, 'reason' | 'command' | 'next'> {
-  const names = symptoms.map(({ code, kind, name }) => `${kind} ${name} (${code})`).toSorted();
-  const affected = names.length === 0 ? '' : `; it affects ${names.join(', ')}`;
-  return {
-    reason: clip(problem.reason, 500) + clip(affected, 300),
-    command: clip(problem.command, 300),
-    next: 'next' in problem ? clip(problem.next, 500) : '',
-  };
 }

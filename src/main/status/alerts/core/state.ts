@@ -4,6 +4,8 @@ import {
   type AlertMessage,
   type AlertState,
 } from '../../../../shared/wire/gen/alerts.ts';
+import { NAMED_MAX } from './failures.ts';
+import { ADDRESSES_MAX } from './items.ts';
 
 /** The limit of one alert's open problems, and of the recoveries that it remembers. */
 export const OPEN_MAX = 500;
@@ -35,10 +37,22 @@ export function delivered(state: AlertState, message: AlertMessage, nowMs: numbe
   return { ...recorded(working, message, nowMs), deliveredMs: nowMs };
 }
 
+/** An outage that is sent again keeps its beginning, and what its earlier messages have named. */
+function joined(old: AlertItem | undefined, item: AlertItem): AlertItem {
+  if (old === undefined) return item;
+  return {
+    ...old,
+    addresses: [...new Set([...item.addresses, ...old.addresses])].slice(0, ADDRESSES_MAX),
+    named: [...new Set([...old.named, ...item.named])].slice(0, NAMED_MAX),
+  };
+}
+
 /** Opens and closes the problems of the pending message. */
 export function recorded(state: AlertState, message: AlertMessage, nowMs: number): AlertState {
+  const earlier = new Map(withoutResolved(state, message).map((item) => [item.key, item]));
   const firing = message.firing.map((item) => ({
-    ...item,
+    ...joined(earlier.get(item.key), item),
+    dependentAddresses: [],
     tasks: 0,
     reason: '',
     command: '',
@@ -53,10 +67,18 @@ export function recorded(state: AlertState, message: AlertMessage, nowMs: number
   ];
   return {
     ...state,
-    open: [...withoutResolved(state, message), ...firing],
+    open: [...earlier.values().filter(({ key }) => !changed.has(key)), ...firing],
     recent: recent.slice(-OPEN_MAX),
     pending: undefined,
   };
+}
+
+export function forgotten(state: AlertState, checksums: readonly number[]): AlertState {
+  const open = state.open.map((item) => ({
+    ...item,
+    named: item.named.filter((each) => !checksums.includes(each)),
+  }));
+  return { ...state, open };
 }
 
 export function failed(state: AlertState, error: string, nowMs: number): AlertState {

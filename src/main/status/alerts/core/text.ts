@@ -45,8 +45,20 @@ export const utcText = (ms: number): string =>
 const subjectOf = ({ code, kind, name }: AlertItem): string =>
   `${code}: ${kind === name ? name : `${kind} ${name}`}`;
 
-const siteOf = ({ kind, name, addresses }: AlertItem): string =>
-  `${kind} ${name} (${addresses.join(', ')})`;
+const withVerb = (addresses: readonly string[], one: string, several: string): string[] =>
+  addresses.length === 0
+    ? []
+    : [`${addresses.join(', ')} ${addresses.length === 1 ? one : several}`];
+
+function siteOf({ kind, name, addresses, dependentAddresses }: AlertItem): string {
+  if (dependentAddresses.length === 0) return `${kind} ${name} (${addresses.join(', ')})`;
+  const down = addresses.filter((each) => !dependentAddresses.includes(each));
+  const groups = [
+    ...withVerb(down, 'is down', 'are down'),
+    ...withVerb(dependentAddresses, 'needs a service that is down', 'need a service that is down'),
+  ];
+  return `${kind} ${name} (${groups.join('; ')})`;
+}
 
 /** How long a resolved problem has lasted. */
 export const secondsOf = ({ sinceMs, endedMs }: AlertItem): number =>
@@ -71,8 +83,10 @@ function resolvedText(item: AlertItem): string {
   return item.reason === '' ? `RESOLVED ${text}` : `CLOSED ${text}: ${item.reason}`;
 }
 
-const ongoingText = (item: AlertItem): string =>
-  `STILL DOWN ${siteOf(item)}, since ${utcText(item.sinceMs)}`;
+function ongoingText(item: AlertItem): string {
+  const mayAnswer = item.dependentAddresses.length === item.addresses.length;
+  return `${mayAnswer ? 'ONGOING outage of' : 'STILL DOWN'} ${siteOf(item)}, since ${utcText(item.sinceMs)}`;
+}
 
 const moreText = (count: number): string => `... and ${count} more; run "skein problems"`;
 
