@@ -75,6 +75,8 @@ export type Effect = {
   readonly reboots?: boolean;
   /** The operator has asked for it, so it is not listed as a problem. */
   readonly isPlanned?: boolean;
+  /** Their tasks go to other hosts. */
+  readonly drains?: boolean;
   /** Health checks may fail there. */
   readonly failsChecks?: boolean;
   /** Docker's disk stalls or fails, so any task there may hang or exit. */

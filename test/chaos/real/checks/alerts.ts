@@ -11,9 +11,8 @@ import {
   type Violation,
 } from '../observations.ts';
 import { outagesOf, rebootsAllManagers, samplesOf } from './outages.ts';
-import { LOSS, NO_CAUSE } from './status.ts';
+import { LOSS, NO_CAUSE, VISITOR_PATHS } from './status.ts';
 
-const VISITOR_PATHS: readonly Path[] = ['port', 'route', 'order'];
 const UNALERTED_MS = 90_000;
 /** The default of `--after`. */
 const DELAY_MS = 120_000;

@@ -4,12 +4,12 @@ import {
   CLUSTER_PORTS,
   HOST_NAMES,
   type Observations,
+  type Path,
   type ProblemList,
   type StepRecord,
   UNKNOWN_DATA,
   type Violation,
 } from '../observations.ts';
-import { recoveryMsOf } from '../traits.ts';
 import {
   describeOutage,
   describeQueues,
@@ -21,7 +21,11 @@ import {
 } from './outages.ts';
 
 const UNEXPLAINED_MS = 20_000;
+/** For the time that a node's report takes, and between two lists. */
+const SLACK_MS = 10_000;
 const UNALERTED_MS = 30_000;
+
+export const VISITOR_PATHS: readonly Path[] = ['port', 'route', 'order'];
 
 /** These problems do not explain why requests fail. */
 export const NO_CAUSE =
@@ -39,33 +43,51 @@ export const listsIn = (
   toMs: number,
 ): ProblemList[] => lists.filter(({ atMs }) => atMs >= fromMs && atMs <= toMs);
 
-/** Whether the operator has asked for the outage, as for the pause of a move. */
-function isPlanned(step: StepRecord, { path, last }: Outage): boolean {
-  if (path === 'order' && step.changes.includes('database')) return true;
-  const disturbances = step.disturbances.filter((each) => each.isPlanned);
-  return goalOf({ ...step, disturbances }, last) === undefined;
+/** Whether the operator has taken away what these requests need. A move or a drain excuses no failure of an address. */
+function isPlanned(step: StepRecord, { path, host, last }: Outage): boolean {
+  const disturbances = step.disturbances.filter(
+    (each) =>
+      each.isPlanned &&
+      !(each.drains && VISITOR_PATHS.includes(path) && !each.hosts.includes(host)),
+  );
+  const changes = step.changes.filter((subject) => subject !== 'database');
+  return goalOf({ ...step, changes, disturbances }, last) === undefined;
+}
+
+const namesCause = ({ problems }: ProblemList): boolean =>
+  problems.some(({ code }) => !NO_CAUSE.test(code));
+
+/** When managers that could be asked all the time had listed no cause for too long. */
+function endOfSilence(lists: readonly ProblemList[]): number | undefined {
+  let [sinceMs, lastMs] = [Infinity, -Infinity];
+  for (const list of lists.toSorted((a, b) => a.atMs - b.atMs)) {
+    if (namesCause(list) || list.atMs - lastMs > SLACK_MS) sinceMs = list.atMs;
+    if (list.atMs - sinceMs > UNEXPLAINED_MS + SLACK_MS) return list.atMs;
+    lastMs = list.atMs;
+  }
+  return undefined;
 }
 
 function* unexplained(
   step: StepRecord,
-  { traits, samples, problemLists, acceptQueues }: Observations,
+  { samples, problemLists, acceptQueues }: Observations,
 ): Generator<Violation> {
   for (const outage of outagesOf(samplesOf(step, samples))) {
-    // A database that recovers within its start period is not a problem.
-    const recoveryMs = outage.path === 'order' && step.newDatabase ? recoveryMsOf(traits) : 0;
-    const toleratedMs = step.disturbances.map((each) => each.toleratedMs ?? 0);
-    const dueMs = outage.startMs + Math.max(recoveryMs, ...toleratedMs) + UNEXPLAINED_MS;
+    const toleratedMs = Math.max(0, ...step.disturbances.map((each) => each.toleratedMs ?? 0));
+    const dueMs = outage.startMs + toleratedMs + UNEXPLAINED_MS;
     if (outage.endMs < dueMs || isPlanned(step, outage)) continue;
-    // While all managers are down, nobody can be asked.
+    // While all managers are down, nobody can be asked. Their 20 s begin when they return.
     const [first] = listsIn(problemLists, dueMs, outage.endMs);
     if (first === undefined) continue;
-    const listed = listsIn(problemLists, outage.startMs, first.atMs + UNEXPLAINED_MS / 2).flatMap(
-      ({ problems }) => problems,
-    );
-    const wereAllOff = step.disturbances.some(rebootsAllManagers);
-    if (!wereAllOff && listed.every(({ code }) => NO_CAUSE.test(code)))
+    const isLate =
+      !step.disturbances.some(rebootsAllManagers) &&
+      !listsIn(problemLists, outage.startMs, first.atMs + SLACK_MS).some(namesCause);
+    const atMs = isLate
+      ? dueMs
+      : endOfSilence(listsIn(problemLists, outage.startMs + toleratedMs, outage.endMs));
+    if (atMs !== undefined)
       yield {
-        atMs: dueMs,
+        atMs,
         text: `${describeOutage(outage)}, and no problem named a cause; ${describeQueues(acceptQueues, outage)}`,
       };
   }

@@ -158,7 +158,34 @@ test('an outage of 20 s needs a cause, unless the operator has asked for it', ()
   passes({ ...seen, problemLists: [list(21, 'quorum')] });
   passes({ ...seen, samples: failing('order', 'h2', 18) });
   passes({ ...seen, steps: [{ ...step('stop-skein', 'h3'), changes: ['nodes'] }] });
-  passes({ ...seen, steps: [{ ...step('drop-udp', 'h3'), changes: ['database'] }] });
+});
+
+test('a move or a drain needs a cause too, except for requests from the drained host', () => {
+  const seen = { samples: failing('order', 'h2', 30), problemLists: [list(21)] };
+  const move: StepRecord = { ...step('drop-udp'), changes: ['database'], disturbances: [] };
+  const drain = (host: string): StepRecord => ({
+    ...move,
+    changes: ['nodes', 'database'],
+    disturbances: [{ isPlanned: true, drains: true, startMs: 0, hosts: [host] }],
+  });
+  for (const each of [move, drain('h3')]) {
+    fails({ ...seen, steps: [each] }, /no problem named a cause/);
+    passes({ ...seen, steps: [each], problemLists: [list(21, 'not-ready')] });
+  }
+  passes({ ...seen, steps: [drain('h2')] });
+});
+
+test('a start after a reboot needs a cause, also if one was listed before', () => {
+  const samples = failing('order', 'h2', 75);
+  const lists = (code?: string) => [
+    list(25, 'node-down'),
+    ...[40, 45, 50, 55].map((at) => list(at)),
+    ...[60, 65, 70, 75].map((at) => list(at, code)),
+  ];
+  for (const cut of [step('power-cut', 'h3'), step('power-cut-all', ...HOST_NAMES)]) {
+    fails({ steps: [cut], samples, problemLists: lists() }, /no problem named a cause/);
+    passes({ steps: [cut], samples, problemLists: lists('not-ready') });
+  }
 });
 
 test('names must outlive a killed Skein', () => {
@@ -329,18 +356,15 @@ test('each pool that can reach a new database must follow it soon', () => {
   fails({ ...prompt, steps: isolated('h3', 40_000) }, /pool on h3/);
 });
 
-test('only the recovery of a slow database needs no cause', () => {
+test('the recovery of a slow database needs a cause too', () => {
   const newDatabase = { host: 'h3', startedMs: 5000, acceptsMs: 45_000 };
   const seen = {
     traits: ['slow-start'] as const,
     steps: [{ ...step('kill-docker', 'h3'), newDatabase }],
     samples: failing('order', 'h2', 54),
-    problemLists: [list(21), list(61)],
   };
-  passes(seen);
-  fails({ ...seen, traits: [] }, /no problem named a cause/);
-  fails({ ...seen, steps: [step('kill-docker', 'h3')] }, /no problem named a cause/);
-  fails({ ...seen, samples: failing('order', 'h2', 66) }, /no problem named a cause/);
+  fails({ ...seen, problemLists: [list(21)] }, /no problem named a cause/);
+  passes({ ...seen, problemLists: [list(21, 'not-ready')] });
 });
 
 test('a stalled disk needs a cause once Skein no longer takes it for a slow one', () => {

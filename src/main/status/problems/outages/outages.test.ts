@@ -1,0 +1,257 @@
+/** Which addresses the list calls down, with the real controllers of services and in virtual time. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { stackPolicyName } from '../../../../shared/model/data/stack-policy.ts';
+import { withNeeds } from '../../../../shared/model/depends-on.ts';
+import { sentenceText } from '../../../../shared/model/monitoring/sentence.ts';
+import { ROUTE_LABEL_PREFIX } from '../../../../shared/model/routes/http-routes.ts';
+import { STACK_LABEL } from '../../../../shared/model/stack-names.ts';
+import { millisOf } from '../../../../shared/model/time.ts';
+import type { ProblemList } from '../../../../shared/wire/gen/problems.ts';
+import { NodeSpecAvailability, type ServiceSpec } from '../../../../shared/wire/gen/specs.ts';
+import {
+  NodeStatusState,
+  RestartPolicyRestartCondition,
+  TaskState,
+} from '../../../../shared/wire/gen/types.ts';
+import {
+  VolumeMode,
+  VolumeOperationKind,
+  VolumePolicy,
+  VolumeRecord,
+  VolumeRecordState,
+} from '../../../../shared/wire/gen/volume_records.ts';
+import type { Init } from '../../../../shared/wire/runtime.ts';
+import { controllersOf } from '../../../orchestration/leader/leader.ts';
+import { Fleet } from '../../../orchestration/leader/services/testing/fleet.ts';
+import { volumePolicies, volumeRecords } from '../../../workloads/volumes/stored.ts';
+import { DownNodes } from '../nodes/nodes.ts';
+import { ServiceProblems } from '../services/source.ts';
+import { labContext } from '../testing/context.ts';
+import { ProblemTracker } from '../tracker.ts';
+
+const { READY, DOWN } = NodeStatusState;
+const { ACTIVE, DRAIN } = NodeSpecAvailability;
+
+type Options = { route?: boolean; needs?: string; replicas?: bigint };
+
+function specOf(name: string, { route, needs, replicas = 1n }: Options = {}): Init<ServiceSpec> {
+  const [stack = ''] = name.split('_');
+  const own = {
+    [STACK_LABEL]: stack,
+    ...(route && { [`${ROUTE_LABEL_PREFIX}0`]: `${stack}.example.com:80` }),
+  };
+  const labels = needs ? withNeeds(own, [{ name: needs, condition: 'started' }]) : own;
+  return { mode: { case: 'replicated', value: { replicas } }, annotations: { labels } };
+}
+
+/** Each task takes a minute to start. The database runs on n1, and the web service needs it. */
+class Shop extends Fleet {
+  #tracker: ProblemTracker | undefined;
+
+  static async start(): Promise<Shop> {
+    const shop = new Shop();
+    await shop.deploy('shop_db');
+    await shop.pass(61_000);
+    await shop.deploy('shop_web', { route: true, needs: 'shop_db' });
+    await shop.pass(30_000);
+    assert.deepEqual(await shop.summary(), [], 'a first start is not listed');
+    await shop.pass(300_000);
+    return shop;
+  }
+
+  override begin(): void {
+    this.lead((leading) =>
+      controllersOf(leading, undefined, this).filter(({ name }) => !name.startsWith('volume')),
+    );
+  }
+
+  async deploy(name: string, options?: Options, image = 'late 60000'): Promise<void> {
+    await this.settled(this.apply(image, specOf(name, options), name));
+  }
+
+  get tracker(): ProblemTracker {
+    const context = labContext(this);
+    const sources = () => [new ServiceProblems(context), new DownNodes(context)];
+    return (this.#tracker ??= new ProblemTracker(context, sources()));
+  }
+
+  /** The next list comes from a manager that knows only the store. */
+  forget(): void {
+    this.#tracker?.[Symbol.dispose]();
+    this.#tracker = undefined;
+  }
+
+  list(stack = ''): Promise<ProblemList> {
+    return this.settled(this.tracker.list(stack));
+  }
+
+  async summary(): Promise<string[]> {
+    const { problems, outages } = await this.list();
+    return [
+      ...problems.map(({ code, name }) => `${code} ${name}`),
+      ...outages.flatMap(({ addresses, operation }) =>
+        addresses.map(({ name, needs }) => `${name} [${needs.join()}] ${operation}`.trim()),
+      ),
+    ];
+  }
+
+  taskOf(name: string): { id: string; nodeId: string } {
+    return this.store.view((view) => {
+      const rows = view.tasks.byService(name);
+      const { id, nodeId } = rows.find(({ state }) => state === TaskState.RUNNING) ?? assert.fail();
+      return { id, nodeId };
+    });
+  }
+
+  volume(fields: Init<VolumeRecord>): Promise<void> {
+    const { nodeId } = this.taskOf('shop_db');
+    const record = VolumeRecord.create({
+      name: 'shop_data',
+      mode: VolumeMode.FOLLOW,
+      state: VolumeRecordState.BOUND,
+      home: { nodeId, hostname: nodeId },
+      users: [{ service: 'shop_db' }],
+      ...fields,
+    });
+    return this.write((tx) => void volumeRecords.create(tx, 'v', record));
+  }
+
+  async settled<T>(promise: Promise<T>): Promise<T> {
+    await this.pass(500);
+    return promise;
+  }
+}
+
+const WEB = { route: true, needs: 'shop_db' };
+
+const CASES: Record<string, [(shop: Shop) => unknown, ...string[]]> = {
+  'an update': [
+    (shop) => shop.deploy('shop_db', {}, 'late 60001'),
+    'not-ready shop_db',
+    'shop.example.com [shop_db] deploy',
+  ],
+  'a drain': [
+    (shop) => shop.setNode(shop.taskOf('shop_web').nodeId, READY, DRAIN),
+    'not-ready shop_web',
+    'shop.example.com [] drain',
+  ],
+  'a task that is slow to stop': [
+    (shop) => {
+      shop.stops = false;
+      shop.time.after(40_000, () => {
+        shop.stops = true;
+      });
+      shop.setNode(shop.taskOf('shop_db').nodeId, READY, DRAIN);
+    },
+    'not-ready shop_db',
+    'shop.example.com [shop_db] drain',
+  ],
+  'a move': [
+    async (shop) => {
+      await shop.volume({ operation: { kind: VolumeOperationKind.MOVE } });
+      shop.endTask(shop.taskOf('shop_db').id, TaskState.SHUTDOWN);
+    },
+    'not-ready shop_db',
+    'shop.example.com [shop_db] move',
+  ],
+  'a start after a reboot': [
+    (shop) => shop.endTask(shop.taskOf('shop_web').id, TaskState.SHUTDOWN),
+    'not-ready shop_web',
+    'shop.example.com []',
+  ],
+};
+
+for (const [title, [begin, ...expected]] of Object.entries(CASES)) {
+  test(`[PRB110] [PRB111] [PRB112] ${title} is listed after 20 seconds, also by a new manager`, async () => {
+    const shop = await Shop.start();
+    const startMs = shop.env.nowMs();
+    await begin(shop);
+    await shop.pass(15_000);
+    assert.deepEqual(await shop.summary(), []);
+    await shop.pass(7000);
+    for (let managers = 0; managers < 2; managers += 1) {
+      assert.deepEqual(await shop.summary(), expected);
+      const [outage] = (await shop.list()).outages;
+      assert.ok(Math.abs(millisOf(outage?.since) - startMs) < 1500);
+      shop.forget();
+    }
+    const { conditions } = await shop.settled(shop.tracker.conditions({}));
+    assert.ok(conditions.some(({ state }) => state === 'changing'));
+    assert.ok(conditions.every(({ causes }) => causes.length === 0));
+    await shop.pass(180_000);
+    assert.deepEqual(await shop.summary(), []);
+  });
+}
+
+test('[PRB110] a service that is scaled to 0, or started again, is not listed', async () => {
+  const shop = await Shop.start();
+  for (const replicas of [0n, 1n]) {
+    await shop.deploy('shop_db', { replicas });
+    await shop.pass(40_000);
+    assert.deepEqual(await shop.summary(), []);
+    shop.forget();
+    assert.deepEqual(await shop.summary(), []);
+  }
+});
+
+test('[PRB110] a service that no address needs, or that has done its work, is not listed', async () => {
+  const shop = await Shop.start();
+  const task = { restart: { condition: RestartPolicyRestartCondition.ON_FAILURE } };
+  void shop.apply('done 5000', { ...specOf('shop_setup'), task }, 'shop_setup');
+  await shop.deploy('shop_web', { ...WEB, needs: 'shop_setup' });
+  await shop.pass(120_000);
+  await shop.deploy('shop_db', {}, 'late 60001');
+  await shop.pass(40_000);
+  assert.deepEqual(await shop.summary(), []);
+});
+
+test('[PRB110] one ready replica is enough', async () => {
+  const shop = await Shop.start();
+  await shop.deploy('shop_web', { ...WEB, replicas: 2n });
+  await shop.pass(120_000);
+  for (let round = 0; round < 2; round += 1) {
+    shop.endTask(shop.taskOf('shop_web').id, TaskState.SHUTDOWN);
+    await shop.pass(40_000);
+    assert.deepEqual(await shop.summary(), []);
+    await shop.pass(40_000);
+  }
+});
+
+test('[PRB111] the outage of a dead node names it, and the volume that can fail over', async () => {
+  const shop = await Shop.start();
+  const { nodeId } = shop.taskOf('shop_db');
+  const capturedAt = { seconds: 1, nanos: 0 };
+  await shop.volume({ standbys: [{ place: { nodeId: 'n3' }, directory: 'copy', capturedAt }] });
+  shop.setNode(nodeId, DOWN, ACTIVE);
+  await shop.pass(2000);
+  const [outage = assert.fail()] = (await shop.list('shop')).outages;
+  assert.equal(
+    sentenceText(outage.cause, () => 'TIME'),
+    `${nodeId} has not answered since TIME`,
+  );
+  assert.deepEqual([outage.failoverVolumes, outage.operation], [['shop_data'], '']);
+  assert.deepEqual(outage.addresses[0]?.needs, ['shop_db']);
+});
+
+test("[PRB112] expendable stacks are last, and no outage has another stack's reasons", async () => {
+  const shop = await Shop.start();
+  await shop.deploy('blog_web', WEB);
+  const policy = { name: stackPolicyName('blog'), coverage: { expendable: true } };
+  await shop.write((tx) => void volumePolicies.create(tx, 'p', VolumePolicy.create(policy)));
+  await shop.pass(120_000);
+  shop.rejects = () => true;
+  shop.endTask(shop.taskOf('shop_db').id, TaskState.SHUTDOWN);
+  await shop.pass(30_000);
+  const { outages, problems } = await shop.list();
+  assert.deepEqual(
+    outages.map(({ name, expendable, operation }) => [name, expendable, operation]),
+    [
+      ['shop', false, ''],
+      ['blog', true, ''],
+    ],
+  );
+  assert.ok(!problems.some(({ code }) => code === 'not-ready'));
+  const causes = (await shop.list('blog')).outages.map(({ cause }) => sentenceText(cause, String));
+  assert.deepEqual(causes, ['shop_db is down']);
+});
