@@ -177,14 +177,11 @@ test('a move or a drain needs a cause too, except for requests from the drained 
 
 test('a start after a reboot needs a cause, also if one was listed before', () => {
   const samples = failing('order', 'h2', 75);
-  const lists = (code?: string) => [
-    list(25, 'node-down'),
-    ...[40, 45, 50, 55].map((at) => list(at)),
-    ...[60, 65, 70, 75].map((at) => list(at, code)),
-  ];
+  const silent = [list(25, 'node-down'), ...[40, 45, 50, 55, 60, 65, 70, 75].map((at) => list(at))];
+  const listed = silent.with(5, list(60, 'not-ready'));
   for (const cut of [step('power-cut', 'h3'), step('power-cut-all', ...HOST_NAMES)]) {
-    fails({ steps: [cut], samples, problemLists: lists() }, /no problem named a cause/);
-    passes({ steps: [cut], samples, problemLists: lists('not-ready') });
+    fails({ steps: [cut], samples, problemLists: silent }, /no problem named a cause/);
+    passes({ steps: [cut], samples, problemLists: listed });
   }
 });
 

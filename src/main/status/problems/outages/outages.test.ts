@@ -7,7 +7,7 @@ import { sentenceText } from '../../../../shared/model/monitoring/sentence.ts';
 import { ROUTE_LABEL_PREFIX } from '../../../../shared/model/routes/http-routes.ts';
 import { STACK_LABEL } from '../../../../shared/model/stack-names.ts';
 import { millisOf } from '../../../../shared/model/time.ts';
-import type { ProblemList } from '../../../../shared/wire/gen/problems.ts';
+import { ProblemList } from '../../../../shared/wire/gen/problems.ts';
 import { NodeSpecAvailability, type ServiceSpec } from '../../../../shared/wire/gen/specs.ts';
 import {
   NodeStatusState,
@@ -22,6 +22,7 @@ import {
   VolumeRecordState,
 } from '../../../../shared/wire/gen/volume_records.ts';
 import type { Init } from '../../../../shared/wire/runtime.ts';
+import type { View } from '../../../cluster/store/view.ts';
 import { controllersOf } from '../../../orchestration/leader/leader.ts';
 import { Fleet } from '../../../orchestration/leader/services/testing/fleet.ts';
 import { volumePolicies, volumeRecords } from '../../../workloads/volumes/stored.ts';
@@ -254,4 +255,44 @@ test("[PRB112] expendable stacks are last, and no outage has another stack's rea
   assert.ok(!problems.some(({ code }) => code === 'not-ready'));
   const causes = (await shop.list('blog')).outages.map(({ cause }) => sentenceText(cause, String));
   assert.deepEqual(causes, ['shop_db is down']);
+});
+
+test('[PRB110] a large service that keeps serving is not read as a whole', async () => {
+  const shop = await Shop.start();
+  await shop.deploy('shop_web', { ...WEB, replicas: 2000n });
+  await shop.pass(120_000);
+  let rows = 0;
+  const counted = (view: View): View => {
+    const pieceOfService: View['tasks']['pieceOfService'] = (...args) => {
+      const piece = view.tasks.pieceOfService(...args);
+      rows += piece.rows.length;
+      return piece;
+    };
+    const tasks = new Proxy(view.tasks, {
+      get(table, key) {
+        assert.notEqual(key, 'byService');
+        const value: unknown = key === 'pieceOfService' ? pieceOfService : Reflect.get(table, key);
+        return typeof value === 'function' ? value.bind(table) : value;
+      },
+    });
+    return new Proxy(view, {
+      get: (all, key) => (key === 'tasks' ? tasks : Reflect.get(all, key)),
+    });
+  };
+  const context = labContext(shop);
+  using tracker = new ProblemTracker(
+    {
+      ...context,
+      store: {
+        watch: (listener) => shop.store.watch(listener),
+        view: (read) => shop.store.view((view) => read(counted(view))),
+      },
+    },
+    [],
+  );
+  for (let round = 0; round < 3; round += 1) {
+    assert.deepEqual(await shop.settled(tracker.list()), ProblemList.create());
+    shop.endTask(shop.taskOf('shop_web').id, TaskState.SHUTDOWN);
+  }
+  assert.ok(rows > 0 && rows < 1000, `${rows} rows`);
 });

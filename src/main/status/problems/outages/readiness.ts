@@ -121,8 +121,7 @@ export class Readiness implements ProblemSource {
   }
 
   #takeIfReady(view: View, row: TaskRow): boolean {
-    if (row.state !== TaskState.RUNNING || !isServing(row, view.nodes.get(row.nodeId)))
-      return false;
+    if (!isServing(row, view.nodes.get(row.nodeId))) return false;
     this.#ready.set(row.serviceId, { id: row.id, nodeId: row.nodeId });
     this.gaps.delete(row.serviceId);
     return true;
