@@ -33,7 +33,7 @@ const REPORT_MS = 30_000;
 /** How long a drain waits for replacements in a stack that has a task waiting for the server. */
 const PATIENCE_MS = 30_000;
 
-export type Host = Omit<PatchHost, 'address' | 'requireSupport' | 'refreshLists'>;
+export type Host = Omit<PatchHost, 'address' | 'requireSupport' | 'refreshLists' | 'inspect'>;
 
 export type RunOptions = {
   /** For each wait. */
@@ -350,7 +350,7 @@ export async function runPatch(
         ...known.lines,
         ...server.aftermath,
         ...downtime.lines(control.clock.nowMs()),
-        'The run has stopped. Correct the cause, and run "skein cluster patch" again to continue',
+        'The run has stopped. Correct the cause, and run "skein cluster patch" again to continue (docs/operate/patch.md)',
       ];
       throw new CommandError(lines, known.exitCode);
     }
