@@ -11,6 +11,7 @@ import type { Service } from '../../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
 import type { Change } from '../../../cluster/store/transaction.ts';
 import type { TaskRow, View } from '../../../cluster/store/view.ts';
+import { downNodes } from '../../../orchestration/control/down-nodes.ts';
 import { newestFirst } from '../../../orchestration/leader/services/core/tasks.ts';
 import type { StoreContext } from '../context.ts';
 import { inTurns } from '../in-turns.ts';
@@ -121,7 +122,7 @@ export class Readiness implements ProblemSource {
   }
 
   #takeIfReady(view: View, row: TaskRow): boolean {
-    if (!isServing(row, view.nodes.get(row.nodeId))) return false;
+    if (!isServing(row, downNodes(view)(row))) return false;
     this.#ready.set(row.serviceId, { id: row.id, nodeId: row.nodeId });
     this.gaps.delete(row.serviceId);
     return true;
