@@ -431,7 +431,7 @@ test('[VMOV130] a standby that is drained for a reboot is not replaced, and the 
   const { id } = standby.engine;
   await lab.waits(/^$/);
   assert.ok(cluster.stage.store.view(isShownReady));
-  standby.pullError = () => 'Docker is restarting';
+  standby.failure = () => 'Docker is restarting';
   await cluster.pass(90);
   lab.kill(standby);
   await lab.waits(/failover-unready: .* the nodes with its copies are down/);
@@ -444,7 +444,7 @@ test('[VMOV130] a standby that is drained for a reboot is not replaced, and the 
     tx.nodes.update({ ...node, spec: { ...node.spec, availability: NodeSpecAvailability.ACTIVE } });
   });
   await cluster.pass(5);
-  standby.pullError = () => undefined;
+  standby.failure = () => undefined;
   await lab.waits(/^$/);
   assert.deepEqual([standbyIds(), cluster.record().copyFailure], [[id], undefined]);
   assert.deepEqual(
