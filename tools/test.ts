@@ -42,7 +42,10 @@ const RUN_ALONE: ReadonlySet<string> = new Set([
   'test/e2e/shop-upgrade.test.ts',
   // Its three hosts share one cgroup's CPU time, and have five minutes to build and deploy.
   'test/e2e/ordinary-failover.test.ts',
-  // Its emulated machine needs a whole core.
+  // It compares the requests that fail during a move and during a reboot.
+  'test/e2e/cluster-patch.test.ts',
+  // An emulated machine needs a whole core.
+  'test/e2e/cluster-patch-vm.test.ts',
   'test/e2e/vm-reserve.test.ts',
   // Docker's own managers stop answering, and this test keeps three of them busy.
   'test/e2e/takeover.test.ts',

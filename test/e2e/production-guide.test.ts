@@ -5,16 +5,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { bootGuideLab } from '../support/guides/lab.ts';
-import { readGuide, stepsIn } from '../support/guides/pages.ts';
+import { stepsIn } from '../support/guides/pages.ts';
+import { CLUSTER_FILE, COMPOSE_FILE, STEPS } from '../support/guides/production.ts';
 import { Reader } from '../support/guides/reader.ts';
 import { whyNoLaptop } from '../support/laptop.ts';
 import { DISTANT, whyNoLatency } from '../support/latency.ts';
 import { Undo } from '../support/undo.ts';
 import { until } from '../support/until.ts';
 
-const [STEPS = ''] = readGuide('production').split('## 5. Update staging and CI');
-const CLUSTER_FILE = /^# cluster\.yaml\n[^`]+/m.exec(STEPS)?.[0] ?? assert.fail();
-const COMPOSE_FILE = /^# compose\.yaml\n[^`]+/m.exec(STEPS)?.[0] ?? assert.fail();
 const COMMANDS = stepsIn(STEPS).flatMap(({ kind, text }) => (kind === 'sh' ? text : []));
 const APPLY = 'skein cluster apply';
 const RESTORE = `${APPLY} --restore vault`;

@@ -27,8 +27,8 @@ export type Laptop = {
   readonly laptop: SshHost;
   /** Boots a server on which the laptop can log in. */
   readonly addServer: (name: string, ...images: readonly string[]) => Promise<SshHost>;
-  /** The same with a whole Debian, which has no Docker yet. The login is admin. */
-  readonly addDebian: (suite: ServerSuite) => Promise<SshHost>;
+  /** The same with a whole Debian, which has no Docker yet. The login is admin, and the default name is the suite. */
+  readonly addDebian: (suite: ServerSuite, name?: string) => Promise<SshHost>;
   /** Runs `skein` on the laptop, and returns both outputs. It must exit with 0. */
   readonly skein: (...words: readonly string[]) => Promise<string>;
   /** The cluster's tables and the end of the daemon logs, for the message of a failure. */
@@ -62,8 +62,11 @@ export async function bootLaptop(
     servers.push(server);
     return server;
   }
-  const addDebian = async (suite: ServerSuite): Promise<SshHost> =>
-    trust(await SshHost.bootDebian(suite, publicKey, network, undo), 'ssh_host_ed25519_key');
+  const addDebian = async (suite: ServerSuite, name: string = suite): Promise<SshHost> =>
+    trust(
+      await SshHost.bootDebian({ name, suite }, publicKey, network, undo),
+      'ssh_host_ed25519_key',
+    );
   async function addServer(name: string, ...images: readonly string[]): Promise<SshHost> {
     const server = await SshHost.boot(name, publicKey, network, undo);
     await installDocker(server, images);

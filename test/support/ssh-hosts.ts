@@ -84,17 +84,17 @@ export class SshHost {
     return new SshHost(name, [BOOT, name, SSHD_DIRECTORY, publicKey], network, undo).#start();
   }
 
-  /** A whole Debian, named after its suite. Only the user admin, who may use sudo, accepts `publicKey`. */
+  /** A whole Debian. Only the user admin, who may use sudo, accepts `publicKey`. */
   static bootDebian(
-    suite: ServerSuite,
+    { name, suite }: { readonly name: string; readonly suite: ServerSuite },
     publicKey: string,
     network: LabNetwork,
     undo: Undo,
   ): Promise<SshHost> {
     const disk = mkdtempSync(join(tmpdir(), `skein-${suite}-`));
-    undo.add(`remove the disk of ${suite}`, () => rmSync(disk, { recursive: true }));
-    const boot = [BOOT_DEBIAN, suite, serverDirectory(suite), publicKey, disk];
-    return new SshHost(suite, boot, network, undo).#start();
+    undo.add(`remove the disk of ${name}`, () => rmSync(disk, { recursive: true }));
+    const boot = [BOOT_DEBIAN, name, serverDirectory(suite), publicKey, disk];
+    return new SshHost(name, boot, network, undo).#start();
   }
 
   async #start(): Promise<SshHost> {
@@ -142,7 +142,16 @@ export class SshHost {
   }
 
   async #startAgain(): Promise<void> {
-    await until(`${this.#name} is off`, 300_000, () => !existsSync(`/proc/${this.#pid}`));
+    await until(`${this.#name} is off`, 300_000, () => !this.isOn);
+    await this.powerOn();
+  }
+
+  get isOn(): boolean {
+    return existsSync(`/proc/${this.#pid}`);
+  }
+
+  /** Boots a host that has shut down. */
+  async powerOn(): Promise<void> {
     this.namespace.reset();
     await this.#start();
   }

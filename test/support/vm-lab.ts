@@ -272,9 +272,13 @@ export class Vm {
   async reboot(): Promise<void> {
     // The connection may end before the command does.
     const command = this.try('systemctl reboot');
+    await Promise.all([command, this.startWhenOff()]);
+  }
+
+  /** Completes a reboot, at which qemu exits. */
+  async startWhenOff(): Promise<void> {
     await until(`${this.name} shuts down`, LIMIT_SECONDS * 1000, () => !this.isOn);
     await this.#closeSsh();
-    await command;
     await this.powerOn();
   }
 

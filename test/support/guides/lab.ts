@@ -39,10 +39,20 @@ net.createServer((client) => require('stream').pipeline(client, net.connect(${po
   await startService(server, 'forward', `${process.execPath} /etc/forward.cjs`);
 }
 
+/** The server must forward the port of `api` from its loopback address. */
+export type BootServer = (laptop: Laptop, name: string, api: URL) => Promise<SshHost>;
+
+const bootBareServer: BootServer = async ({ addServer }, name, api) => {
+  const server = await addServer(name, 'postgres');
+  await forwardLoopback(server, api);
+  return server;
+};
+
 export async function bootGuideLab(
   undo: Undo,
   serverCount: number,
   latencies: Latencies = {},
+  bootServer: BootServer = bootBareServer,
 ): Promise<GuideLab> {
   const network = new LabNetwork(undo, 'public');
   const booted = await bootLaptop(undo, network, {
@@ -50,7 +60,7 @@ export async function bootGuideLab(
     images: ['postgres', 'node'],
     latencies,
   });
-  const { laptop, addServer } = booted;
+  const { laptop } = booted;
   const webhook = await Webhook.start(network.address);
   undo.add('stop the webhook', () => webhook[Symbol.dispose]());
   const cloudflare = new CloudflareStandIn('example.test');
@@ -59,9 +69,7 @@ export async function bootGuideLab(
   const servers: SshHost[] = [];
   async function addServers(count: number): Promise<void> {
     const names = Array.from({ length: count }, (_, at) => `server${servers.length + at + 1}`);
-    const added = await Promise.all(names.map((name) => addServer(name, 'postgres')));
-    await Promise.all(added.map((server) => forwardLoopback(server, api)));
-    servers.push(...added);
+    servers.push(...(await Promise.all(names.map((name) => bootServer(booted, name, api)))));
   }
   await addServers(serverCount);
   await laptop.sh('mkdir -p /var/lib/s3/backups; cp skein /usr/local/bin/');

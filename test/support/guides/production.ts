@@ -1,0 +1,7 @@
+/** The production guide for a reader who starts there, and its two files. */
+import assert from 'node:assert/strict';
+import { readGuide } from './pages.ts';
+
+export const [STEPS = ''] = readGuide('production').split('## 5. Update staging and CI');
+export const CLUSTER_FILE: string = /^# cluster\.yaml\n[^`]+/m.exec(STEPS)?.[0] ?? assert.fail();
+export const COMPOSE_FILE: string = /^# compose\.yaml\n[^`]+/m.exec(STEPS)?.[0] ?? assert.fail();
