@@ -250,3 +250,10 @@ test('[PAT5][PAT7] after any failures and kills, at most one server is out, data
     }),
     { numRuns: 300 },
   ));
+
+test('[PAT10] a volume and its standby change places', async () => {
+  const world = new World(USUAL);
+  await patch(world);
+  const [{ home, standby } = assert.fail()] = world.volumes;
+  assert.deepEqual([home.id, standby?.id], ['s1', 's0']);
+});

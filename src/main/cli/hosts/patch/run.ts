@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { nodeName, skeinCommand } from '../../../../shared/client/diagnosis/diagnosis.ts';
 import { ClientError } from '../../../../shared/client/errors.ts';
-import { operationText } from '../../../../shared/model/data/volume-moves.ts';
+import { movedDataOn, operationText } from '../../../../shared/model/data/volume-moves.ts';
 import { volumeTitle } from '../../../../shared/model/data/volume-titles.ts';
 import { RpcError } from '../../../../shared/rpc/errors.ts';
 import type { Node } from '../../../../shared/wire/gen/objects.ts';
@@ -30,7 +30,7 @@ import { isDrained, type State } from './state.ts';
 const POLL_MS = 1000;
 /** How often a wait says what it waits for. */
 const REPORT_MS = 30_000;
-/** How long a drain waits for replacements in a stack that has a task waiting for the server. */
+/** How long a drain waits for a new standby, and for replacements in a stack that has a task waiting for the server. */
 const PATIENCE_MS = 30_000;
 
 export type Host = Omit<PatchHost, 'address' | 'requireSupport' | 'refreshLists' | 'inspect'>;
@@ -55,6 +55,13 @@ function whyBusy(volume: NamedVolume): Why {
   const { record } = volume;
   if (record?.operation !== undefined) return `${volumeTitle(volume)}: ${operationText(record)}`;
   return record?.trial && `${volumeTitle(volume)}: waiting for its tasks to start`;
+}
+
+/** Whether the volume has left this node, and the leader has yet to replace the standby that has become its home. */
+function awaitsStandby({ record, settings, nodeIds }: NamedVolume, { id }: Node): boolean {
+  if (record === undefined || movedDataOn(record, id) === undefined) return false;
+  const others = record.standbys.filter(({ place }) => !nodeIds.includes(place?.nodeId ?? ''));
+  return others.length < (settings?.copies?.count ?? 0) && record.copyFailure === undefined;
 }
 
 /** The work on one server. */
@@ -215,6 +222,7 @@ class ServerPatch {
         await this.#until('the services have not recovered from the move', (each) =>
           whyServicesWorse(baseline, each),
         );
+      if (!isDrained(now)) await this.#untilStandbysAreChosen();
       this.#report('draining');
       await this.#control.withdraw(node.id);
       if (!isDrained(now)) {
@@ -252,6 +260,17 @@ class ServerPatch {
       this.#report(`moving ${volumeTitle(volume)} to ${nodeName(target)}`);
       return 'its move has just begun';
     });
+  }
+
+  /** The source of a move is the cheapest standby, but the leader chooses no drained node (PAT10). */
+  async #untilStandbysAreChosen(): Promise<void> {
+    const { clock } = this.#control;
+    const endMs = clock.nowMs() + PATIENCE_MS;
+    await this.#until('the cluster does not answer', ({ volumes }) =>
+      clock.nowMs() < endMs && volumes.some((volume) => awaitsStandby(volume, this.#step.node))
+        ? 'the leader is choosing a standby'
+        : undefined,
+    );
   }
 
   async #drain(baseline: Baseline, before: State): Promise<void> {

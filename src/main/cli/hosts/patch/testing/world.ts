@@ -19,7 +19,15 @@ import type { Host } from '../run.ts';
 import type { State } from '../state.ts';
 
 const { ACTIVE, DRAIN } = NodeSpecAvailability;
-const TAKES_MS = { start: 2000, move: 3000, copy: 8000, install: 3000, shutdown: 2000, boot: 6000 };
+const TAKES_MS = {
+  start: 2000,
+  move: 3000,
+  setAside: 6000,
+  copy: 8000,
+  install: 3000,
+  shutdown: 2000,
+  boot: 6000,
+};
 const MANAGERS_MAX = 3;
 
 export type Layout = {
@@ -57,6 +65,8 @@ type FakeVolume = {
   home: FakeServer;
   standby: FakeServer | undefined;
   target?: FakeServer | undefined;
+  /** Of its last move. */
+  source?: FakeServer;
   copiedAtMs: number;
   error: string;
   moves: number;
@@ -157,7 +167,7 @@ export class World {
   }
 
   #volumeObject(volume: FakeVolume, at: number): NamedVolume {
-    const { name, home, standby, target, copiedAtMs, error } = volume;
+    const { name, home, standby, target, source, copiedAtMs, error } = volume;
     const directory = copiedAtMs <= this.nowMs ? 'copy' : '';
     const isExposed = standby !== undefined && !this.isProtected(volume);
     return NamedVolume.create({
@@ -166,6 +176,7 @@ export class World {
       mode: VolumeMode.FOLLOW,
       nodeIds: [home.id],
       usedBy: [`db${at}`],
+      settings: standby && { copies: { count: 1 } },
       record: {
         name,
         state: VolumeRecordState.BOUND,
@@ -173,6 +184,7 @@ export class World {
         users: [{ service: `db${at}`, slot: 1 }],
         standbys: standby ? [{ place: { nodeId: standby.id }, directory }] : [],
         operation: target && { target: { nodeId: target.id } },
+        setAside: source ? [{ place: { nodeId: source.id } }] : [],
         outcome: { error },
         lease: standby && { homeId: home.id, armed: true },
         failoverObstacle: isExposed ? { error: 'no copy is available' } : undefined,
@@ -248,7 +260,12 @@ export class World {
       volume.target = undefined;
       volume.error = this.fault === 'move' ? 'the disk is full' : '';
       if (volume.error !== '') return;
-      [volume.home, volume.standby] = [target, volume.home];
+      const source = volume.home;
+      [volume.home, volume.source] = [target, source];
+      this.#after(TAKES_MS.setAside, () => {
+        const candidates = [source, ...this.servers].filter((each) => each !== target);
+        volume.standby = candidates.find(({ availability }) => availability === ACTIVE) ?? source;
+      });
       volume.copiedAtMs = this.nowMs + TAKES_MS.copy;
       volume.moves += 1;
     });
