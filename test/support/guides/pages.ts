@@ -29,7 +29,8 @@ const NOT_RUN: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   },
   production: { 'skein volume confirm': FAILOVER },
   upgrades: {
-    "ssh -t root@203.0.113.2 'apt-get": 'the servers have no package source, and no disk to boot',
+    'skein cluster patch': 'needs a package source; test/e2e/cluster-patch.test.ts runs it',
+    'cat > /etc/apt': 'the servers have no unattended upgrades',
     'skein build --pull': 'needs a registry',
   },
   'from-swarm': {
