@@ -43,6 +43,7 @@ export type App = {
   readonly edit:
     | { readonly kind: 'nothing' | 'directory' | 'file' }
     | { readonly kind: 'variable'; readonly service: string };
+  readonly ending: 'stop' | 'down';
   /** What was drawn, for the tally. */
   readonly features: readonly string[];
 };
@@ -223,6 +224,7 @@ class Generator {
         : 0o644,
       crash: { service: this.#dice.pick(victims).name, exitCode: this.#pick('crash', [0, 1]) },
       edit: this.#edit(),
+      ending: this.#pick('ending', ['stop', 'down'] as const),
       features: [...this.#features],
     };
   }

@@ -107,6 +107,7 @@ const APP: App = {
   services: [WEB],
   crash: { service: 'web', exitCode: 1 },
   edit: { kind: 'nothing' },
+  ending: 'down',
 };
 
 const excuse = (code: string, fields: Partial<Difference>, app = APP): string | undefined =>

@@ -103,6 +103,10 @@ export class Engines {
   }
 }
 
+/** Asks the engine, because its events arrive later. */
+export const isRunning = async ({ docker, id }: Container): Promise<boolean> =>
+  (await docker.listContainers({ filters: { id: [id], status: ['running'] } })).length > 0;
+
 /** Runs a script in the container as its user, and returns both outputs. */
 export async function runIn({ docker, id }: Container, script: string): Promise<string> {
   const exec = await docker

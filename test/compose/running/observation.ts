@@ -1,7 +1,7 @@
 /** What is observed of a running application, in terms that mean the same under Compose and on Skein. */
 
-/** Observations follow each of these. */
-export const PHASES = ['first deploy', 'crash', 'second deploy'] as const;
+/** Observations follow each of these. A run ends with either `stop` or `down`. */
+export const PHASES = ['first deploy', 'crash', 'second deploy', 'stop', 'down'] as const;
 export type Phase = (typeof PHASES)[number];
 
 export type Kind =

@@ -25,6 +25,8 @@ export type Platform = {
   /** The project's directory on the laptop, as this process reaches it. */
   readonly directoryOf: (project: string) => string;
   readonly deploy: (project: string) => Promise<Finished>;
+  readonly stop: (project: string, services: readonly string[]) => Promise<Finished>;
+  readonly down: (project: string) => Promise<Finished>;
   /** The IDs of the running containers, or undefined while one is about to start or stop. */
   readonly settled: (project: string) => Promise<readonly string[] | undefined>;
   /** Whether a deploy has created anything. */
@@ -99,6 +101,8 @@ export class RunLab {
       engines,
       hosts: [laptop],
       deploy: (project) => command(project, 'up', '--detach'),
+      stop: (project, services) => command(project, 'stop', ...services),
+      down: (project) => command(project, 'down'),
       async settled(project) {
         // The engine marks a container as restarting in the step that records its exit.
         const left = (await list(project)).filter(({ State }) => State !== 'exited');
@@ -147,6 +151,9 @@ export class RunLab {
       engines,
       hosts,
       deploy: (project) => command(project, 'stack', 'deploy', ...flags),
+      stop: (project, services) =>
+        command(project, 'service', 'stop', ...services.map((name) => `${project}_${name}`)),
+      down: (project) => command(project, 'stack', 'rm', project),
       async settled(project) {
         const services = await servicesOf(project);
         if (services.some(isUpdating)) return undefined;
@@ -159,8 +166,7 @@ export class RunLab {
       describe: async (project) =>
         (await command(project, 'stack', 'ps', '--no-trunc', project)).stdout,
       async remove(project) {
-        if ((await servicesOf(project)).length === 0) return;
-        await removeStack(swarm.client, project);
+        if ((await servicesOf(project)).length > 0) await removeStack(swarm.client, project);
         for (const { id, name } of (await volumes.ListNamedVolumes({})).volumes)
           if (name.startsWith(`${project}_`))
             await until(`${name} is removed`, WAIT_MS, () => volumes.Remove({ id, name }));

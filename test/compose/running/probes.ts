@@ -6,7 +6,7 @@ import { type Kind, type Observation, OWN_FILES, type Phase, PHASES } from './ob
 /** By path in the image. */
 export const PROGRAMS: Readonly<Record<string, string>> = {
   // serve PORT START_SECONDS
-  'bin/serve': `trap 'exit 0' TERM USR1; trap 'exit 1' USR2
+  'bin/serve': `trap '[ ! -e /tmp/busy ] || sleep 1; exit 0' TERM; trap 'exit 0' USR1; trap 'exit 1' USR2
 { sleep "$2"; exec httpd -f -p "0.0.0.0:$1" -h /www; } &
 wait`,
   // once EXIT_CODE
@@ -14,6 +14,9 @@ wait`,
   'www/cgi-bin/name': String.raw`printf 'Content-Type: text/plain\r\n\r\n%s' "$SERVICE"`,
   'www/cgi-bin/visitor': String.raw`printf 'Content-Type: text/plain\r\n\r\n%s' "$REMOTE_ADDR"`,
 };
+
+/** Makes a server take a second to stop. */
+export const BUSY_SCRIPT = 'touch /tmp/busy';
 
 export const crashScript = (exitCode: number): string => `kill -USR${exitCode + 1} 1`;
 

@@ -1,10 +1,10 @@
-/** Takes an application through a deploy, a crash and a second deploy on one platform, and observes it after each. */
+/** Takes an application through a deploy, a crash, a second deploy and its end on one platform, and observes it after each. */
 import { rmSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { WAIT_MS } from '../../support/hosts.ts';
 import { until } from '../../support/until.ts';
 import { type App, isServer, type Service } from './app.ts';
-import { type Container, type ContainerEvent, runIn } from './engines.ts';
+import { type Container, type ContainerEvent, isRunning, runIn } from './engines.ts';
 import { editProject, writeProject } from './files.ts';
 import {
   ENTRIES,
@@ -15,7 +15,7 @@ import {
   PHASES,
 } from './observation.ts';
 import { type Platform, VISITOR } from './platforms.ts';
-import { crashScript, parseReport, readScript, writeScript } from './probes.ts';
+import { BUSY_SCRIPT, crashScript, parseReport, readScript, writeScript } from './probes.ts';
 
 export type Run = {
   readonly observations: readonly Observation[];
@@ -99,6 +99,37 @@ class Scenario {
       WAIT_MS,
       () => this.#events(service, 'die').length >= victims.length,
     );
+  }
+
+  /** Stops or removes the application while the services that depend on others are slow to stop. */
+  async end(): Promise<void> {
+    const { name, services, ending } = this.#app;
+    const { engines, stop, down } = this.#platform;
+    this.#begin(ending);
+    const containers = engines.running(name);
+    const busy = containers.filter(({ service }) => this.#needsOf(service).length > 0);
+    await Promise.all(busy.map((container) => runIn(container, BUSY_SCRIPT)));
+    const names = services.map((service) => service.name);
+    const { code, stdout, stderr } = await (ending === 'stop' ? stop(name, names) : down(name));
+    this.outputs.push({ phase: ending, text: stderr + stdout });
+    this.#note(name, 'deploy', code === 0 ? 'done' : 'failed');
+    if (code !== 0) return;
+    const left = await Promise.all(containers.map(isRunning));
+    this.#note(name, 'running', left.filter(Boolean).length);
+    await until(`${name} ends`, WAIT_MS, () => engines.running(name).length === 0);
+    const ends = (service: string) => this.#events(service, 'die').map(({ timeNano }) => timeNano);
+    for (const service of names) {
+      for (const other of this.#needsOf(service)) {
+        const isFirst = Math.max(...ends(service)) < Math.min(...ends(other));
+        this.#note(service, 'order', isFirst ? 'ended first' : 'ended later', other);
+      }
+    }
+  }
+
+  /** Also through other services. */
+  #needsOf(service: string): readonly string[] {
+    const { dependsOn = {} } = this.#app.services.find(({ name }) => name === service) ?? {};
+    return [...new Set(Object.keys(dependsOn).flatMap((name) => [name, ...this.#needsOf(name)]))];
   }
 
   /** The running containers, once the platform has nothing left to do and the engines' events agree with it. */
@@ -213,7 +244,10 @@ export async function runScenario(app: App, platform: Platform): Promise<Run> {
     await scenario.crash();
     await scenario.observe();
     editProject(app, directory);
-    if (await scenario.deploy('second deploy')) await scenario.observe();
+    if (await scenario.deploy('second deploy')) {
+      await scenario.observe();
+      await scenario.end();
+    }
     return { observations, outputs, isRefused: false };
   } catch (cause) {
     const error = `${String(cause)}\n${await platform.describe(app.name)}`;
