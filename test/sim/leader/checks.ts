@@ -10,6 +10,7 @@ import {
   TaskState,
   UpdateConfigUpdateOrder,
 } from '../../../src/shared/wire/gen/types.ts';
+import { checkStopOrder } from '../stop-order.ts';
 import { checkAddresses, concernsAddresses } from './addresses.ts';
 import { checkPlacedEarly } from './drafts.ts';
 import { UpdatePace } from './pace.ts';
@@ -55,7 +56,9 @@ export class Checks {
   }
 
   /** @throws AssertionError */
-  commit({ changes }: Commit, view: View): void {
+  commit(commit: Commit, view: View): void {
+    const { changes } = commit;
+    checkStopOrder(commit, view, this.#nowMs());
     const assigned = changes.flatMap((change) =>
       change.kind === 'task' && isAssignment(change) ? [change.object] : [],
     );

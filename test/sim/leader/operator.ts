@@ -8,6 +8,8 @@ import { RpcError } from '../../../src/shared/rpc/errors.ts';
 import { hasEnded, isWanted } from '../../../src/main/orchestration/leader/services/core/tasks.ts';
 import type { View } from '../../../src/main/cluster/store/view.ts';
 import { StoreError } from '../../../src/main/cluster/store/transaction.ts';
+import { TaskState } from '../../../src/shared/wire/gen/types.ts';
+import { needing } from '../stop-order.ts';
 import type { World } from '../world.ts';
 import type { SimulatedLeader } from './leader.ts';
 import { type Choices, nameIn } from './choices.ts';
@@ -33,6 +35,8 @@ export class Operator {
   #names = 0;
   /** The share of specs that get `rebalance: auto`. */
   autoPercent = 0;
+  /** Whether a random spec depends on an older service that runs. */
+  hasDependencies = false;
 
   constructor({ stage, random, world }: OperatorOptions) {
     this.#stage = stage;
@@ -49,9 +53,9 @@ export class Operator {
     }
     const acts = [
       () =>
-        this.#update(service, randomSpec(random, service.spec.annotations.name, modeCase(service))),
+        this.#update(service, this.#randomSpec(service.spec.annotations.name, modeCase(service))),
       () =>
-        this.#update(service, randomSpec(random, service.spec.annotations.name, modeCase(service))),
+        this.#update(service, this.#randomSpec(service.spec.annotations.name, modeCase(service))),
       () => this.#scale(service),
       () => this.rollBack(service),
       () =>
@@ -169,6 +173,18 @@ export class Operator {
     );
   }
 
+  #randomSpec(name: string, mode: Mode): Init<ServiceSpec> {
+    const spec = randomSpec(this.#random, name, mode);
+    if (!this.hasDependencies) return spec;
+    const runs = ({ id }: Service): boolean =>
+      this.#stage.store.head((view) =>
+        view.tasks.byService(id).some((row) => isAlive(row) && row.state === TaskState.RUNNING),
+      );
+    const names = this.#services.filter(runs).map((each) => each.spec.annotations.name);
+    const labels = needing(...names.filter((other) => other < name).slice(-1));
+    return { ...spec, annotations: { name, labels } };
+  }
+
   #labelled(spec: Init<ServiceSpec>): Init<ServiceSpec> {
     if (this.autoPercent === 0 || !this.#random.chance(this.autoPercent)) return spec;
     const labels = { 'com.skein.rebalance': 'auto' };
@@ -211,7 +227,7 @@ export class Operator {
       'globalJob',
     ]);
     const name = `s${(this.#names += 1)}`;
-    await this.#createWith(randomSpec(this.#random, name, mode), mode);
+    await this.#createWith(this.#randomSpec(name, mode), mode);
   }
 
   async #createWith(spec: Init<ServiceSpec>, mode: Mode): Promise<void> {

@@ -147,6 +147,7 @@ class Simulation {
       (_, i) => new SimulatedWorker(`n${i + 1}`, around),
     );
     this.#operator = new Operator({ stage, random: choices, world });
+    this.#operator.hasDependencies = scenario === undefined && seed % 4n === 3n;
     this.#checks = new Checks(nowMs, () => world.leaderships);
     this.#scenario = scenario?.({
       world,

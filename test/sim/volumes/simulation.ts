@@ -9,6 +9,7 @@ import { GroupStage } from '../leader/group.ts';
 import { Choices } from '../leader/choices.ts';
 import { linesOf } from '../leader/print.ts';
 import type { RunResult } from '../leader/simulation.ts';
+import { checkStopOrder, needing } from '../stop-order.ts';
 import type { Listen } from '../trace.ts';
 import { EPOCH_MS, errorOf, World } from '../world.ts';
 import { Application } from './application.ts';
@@ -34,6 +35,8 @@ const SERVICES: Readonly<Record<string, { volume: string; replicas: Options['rep
   queue: { volume: 'queue-{{.Task.Slot}}', replicas: [0, 1, 2, 3] },
   agent: { volume: 'spool', replicas: ['global'] },
 };
+/** In one run of four, until the faults end. `LastWrites` cannot follow a tracked volume whose task only waits. */
+const NEEDS: Readonly<Record<string, string>> = { agent: 'db' };
 const TRACKED = ['data', 'logs', 'queue-1', 'queue-2', 'queue-3'];
 
 /** The events that give up no data. */
@@ -79,6 +82,7 @@ class Run {
   /** So do moves into and out of pools, which the nodes of even seeds have. */
   readonly #pools: Choices | undefined;
 
+  readonly #needs: typeof NEEDS;
   readonly #operator: Operator;
   readonly #application: Application | undefined;
   readonly #runners = new Map<string, JobRunner>();
@@ -91,6 +95,15 @@ class Run {
     this.#application = hasApplication(seed) ? new Application(cluster, random, count) : undefined;
     const lastWrites = new LastWrites(cluster, this.#application ? [] : TRACKED);
     forbidUnknownCopies(cluster);
+    this.#needs = seed % 4n === 1n ? NEEDS : {};
+    const { store, nowMs } = cluster.stage;
+    store.watch((commit) => {
+      try {
+        store.view((view) => checkStopOrder(commit, view, nowMs()));
+      } catch (error) {
+        cluster.world.fail(error);
+      }
+    });
     this.#operator = new Operator(cluster, lastWrites, count);
     for (const engine of seed % PLAIN_EVERY === 0n ? [] : cluster.engines)
       this.#runners.set(engine.id, new JobRunner(cluster, engine, this.#runners));
@@ -241,9 +254,11 @@ class Run {
 
   #deploy(name: string, image = this.#random.pick(['a', 'b', 'c', 'missing'])): Promise<void> {
     const { volume = '', replicas = [] } = SERVICES[name] ?? {};
+    const need = this.#needs[name];
     return this.#cluster.deploy(name, {
       volume,
       ...this.#also(name),
+      ...(need !== undefined && { serviceLabels: needing(need) }),
       image,
       replicas: this.#random.pick(replicas) ?? 1,
     });

@@ -1,6 +1,6 @@
 import { asCommandError, combined, CommandError, ExitCode } from '../command-error.ts';
 
-/** Does something with each object that was named, one after the other: one failure spares the others. */
+/** Does something with each object that was named, one after the other: one failure spares the others, but Ctrl-C ends all. */
 export async function eachReference(
   kind: string,
   references: readonly unknown[],
@@ -15,7 +15,9 @@ export async function eachReference(
       await handle(reference);
     } catch (error) {
       if (!(error instanceof Error)) throw error;
-      failures.push(new CommandError(asCommandError(error)?.lines ?? error.message));
+      const known = asCommandError(error);
+      if (known?.exitCode === ExitCode.INTERRUPTED) throw combined([known, ...failures]);
+      failures.push(new CommandError(known?.lines ?? error.message));
     }
   }
   if (failures.length > 0) throw combined(failures);

@@ -42,10 +42,10 @@ export abstract class ServiceActionCommand extends ClientCommand {
       const text = `specify at least one service, e.g. skein service ${this.verb} web`;
       throw new CommandError(text, ExitCode.USAGE);
     }
-    const timeoutMs = timeoutMsOf(flags.timeout);
+    const totalMs = timeoutMsOf(flags.timeout);
     await withCluster(flags.socket, async (cluster) => {
       const services: Service[] = [];
-      for (const id of await this.#checkedIds(cluster, argv.map(String))) {
+      const change = async ({ id }: Service): Promise<void> => {
         const { service, changed } = await this.act(cluster, id);
         const { name } = service.spec.annotations;
         this.print(flags.format === 'json' ? JSON.stringify({ id, name, changed }) : name);
@@ -53,24 +53,40 @@ export abstract class ServiceActionCommand extends ClientCommand {
         const note = this.noteOf?.(service);
         if (note !== undefined) this.terminal.err(`${note}\n`);
         services.push(service);
-      }
-      if (flags.detach) return;
+      };
+      const named = await this.#checked(cluster, argv.map(String));
       const progress = progressOn(this.terminal, flags.quiet);
+      const timeoutMs = await this.changeAll(cluster, named, change, {
+        timeoutMs: totalMs,
+        progress,
+      });
+      if (flags.detach) return;
       await this.wait(cluster, services, { timeoutMs, progress });
     });
   }
 
   /** Checks all services before any is changed. */
-  async #checkedIds(cluster: Cluster, references: readonly string[]): Promise<Set<string>> {
-    const ids = new Set<string>();
+  async #checked(cluster: Cluster, references: readonly string[]): Promise<readonly Service[]> {
+    const services = new Map<string, Service>();
     for (const reference of references) {
-      const { id, spec } = await findService(cluster.control, reference);
-      this.preview(spec);
-      ids.add(id);
+      const service = await findService(cluster.control, reference);
+      this.preview(service.spec);
+      services.set(service.id, service);
     }
-    const actions = Array.from(ids, (service) => ({ service, verb: this.verb }));
+    const actions = Array.from(services.keys(), (service) => ({ service, verb: this.verb }));
     await warnOf(cluster, { actions }, warnOn(this.terminal));
-    return ids;
+    return [...services.values()];
+  }
+
+  /** Resolves with the timeout that is left for `wait`. */
+  protected async changeAll(
+    _cluster: Cluster,
+    services: readonly Service[],
+    change: (service: Service) => Promise<void>,
+    { timeoutMs }: WaitOptions,
+  ): Promise<WaitOptions['timeoutMs']> {
+    for (const service of services) await change(service);
+    return timeoutMs;
   }
 
   protected wait(cluster: Cluster, services: readonly Service[], options: WaitOptions) {

@@ -8,6 +8,10 @@ import {
   removeStack,
   removeStackWithData,
 } from '../../../shared/client/deploy/remove.ts';
+import type { LockOptions } from '../../../shared/client/deploy/apply/lock.ts';
+import { ClientError } from '../../../shared/client/errors.ts';
+import type { CheckOptions } from '../../../shared/client/service-writes.ts';
+import { untilInterrupted } from '../../cli/rollout/wait.ts';
 import { resuming } from '../../../shared/client/deploy/apply/resume.ts';
 import { declaredSpecData } from '../../../shared/model/data/data.ts';
 import { titleAmong } from '../../../shared/model/data/volume-titles.ts';
@@ -22,7 +26,7 @@ import { lockOptions } from '../../cli/deploy/stack-release.ts';
 export class StackRmCommand extends ClientCommand {
   static override summary = 'Remove stacks with their services, networks, secrets and configs';
   static override description =
-    'Named volumes stay on the nodes, as do anonymous volumes with the data of a Compose service. Other anonymous volumes are deleted, and so are the releases. ' +
+    'Stops each service before those in its depends_on, and waits until the tasks have ended. Named volumes stay on the nodes, as do anonymous volumes with the data of a Compose service. Other anonymous volumes are deleted, and so are the releases. ' +
     "With --volumes, the stack's own volumes are deleted too, with their standby copies and set-aside data. External volumes, volumes that other services use, " +
     'bind-mounted directories and backups stay. Only what the command lists is deleted. If a node that may have some of the data is down, the command fails and can be repeated.';
   static override usage = 'stack rm [FLAGS] STACK...';
@@ -57,10 +61,7 @@ export class StackRmCommand extends ClientCommand {
     const volumes = ofStack(stack, services)
       .flatMap(({ spec }) => declaredSpecData(spec))
       .filter(({ kind }) => kind === 'volume');
-    await removeStack(cluster, stack, {
-      ...lockOptions(this.terminal),
-      onWarnings: warnOn(this.terminal),
-    });
+    await this.#interruptible((options) => removeStack(cluster, stack, options));
     const kept = [...new Set(volumes.map(({ name }) => name))].toSorted();
     if (kept.length === 0) return;
     this.#note(
@@ -85,10 +86,9 @@ export class StackRmCommand extends ClientCommand {
       if (flags.yes || plan.hasOnlySentFiles) this.terminal.err(`${consequence}\n`);
       else await confirm(flags, consequence);
     } else if (also !== '') this.terminal.err(`${singleLine(also)}\n`);
-    const { notes, left, wasFound } = await removeStackWithData(cluster, stack, plan.volumes, {
-      ...lockOptions(this.terminal),
-      onWarnings: warnOn(this.terminal),
-    });
+    const { notes, left, wasFound } = await this.#interruptible((options) =>
+      removeStackWithData(cluster, stack, plan.volumes, options),
+    );
     for (const note of new Set(notes).difference(new Set(plan.notes))) this.#note(note);
     // A repeated command must succeed when a returning node has deleted the last copies.
     if (!wasFound && plan.volumes.length + left.length === 0)
@@ -99,6 +99,23 @@ export class StackRmCommand extends ClientCommand {
       ...[...new Set(left)].map((text) => `  ${singleLine(text)}`),
       'Run the command again when the cause is gone. To give up a volume whose node cannot delete it, use "skein volume rm"',
     ]);
+  }
+
+  /** Ctrl-C releases the stack's lock, so that a repeated command need not wait for it. */
+  async #interruptible<T>(remove: (options: LockOptions & CheckOptions) => Promise<T>): Promise<T> {
+    return await untilInterrupted(async (signal) => {
+      try {
+        return await remove({
+          ...lockOptions(this.terminal),
+          onWarnings: warnOn(this.terminal),
+          signal,
+        });
+      } catch (cause) {
+        if (!signal.aborted) throw cause;
+        const text = 'the removal was interrupted; run the command again to finish it';
+        throw new ClientError('interrupted', text, { cause });
+      }
+    });
   }
 
   #note(text: string): void {

@@ -4,6 +4,7 @@ import type { RemoveStackDataResponse } from '../../wire/gen/volumes.ts';
 import type { Cluster } from '../cluster.ts';
 import { tasksHaveToEnd } from './apply/waits.ts';
 import { ClientError } from '../errors.ts';
+import { liveTasks, removeInOrder, tasksText } from '../ordered-stop.ts';
 import { resuming } from './apply/resume.ts';
 import { Code, unless } from '../../rpc/errors.ts';
 import { type LockOptions, type StackLock, withStackLock } from './apply/lock.ts';
@@ -12,8 +13,9 @@ import { type CheckOptions, type Warn, warnOf } from '../service-writes.ts';
 
 /**
  * Removes a stack and its releases, whether it came from `skein stack deploy`, `skein up` or Docker.
+ * Dependents stop first. Resolves when the tasks have ended, except on nodes that are down.
  *
- * @throws ClientError when nothing belongs to the stack
+ * @throws ClientError `not-found` when nothing belongs to the stack; `timeout` if a task does not stop
  */
 export const removeStack = (
   cluster: Cluster,
@@ -74,25 +76,31 @@ async function removeLocked(
     configs: ofStack(name, (await control.ListConfigs({})).configs),
     networks: ofStack(name, (await control.ListNetworks({})).networks),
     releases: await listReleases(cluster, name),
+    tasks: await liveTasks(cluster, { stack: name, services: [] }),
   });
   const first = await resuming(cluster, list, lock);
   if (Object.values(first).every(({ length }) => length === 0)) return false;
   const serviceIds = first.services.map(({ id }) => id);
   const actions = serviceIds.map((service) => ({ service, verb: 'remove', deletesVolumes }));
   await resuming(cluster, () => warnOf(cluster, { actions }, warn), lock);
-  const remove = async (isRetry: boolean): Promise<void> => {
+  const remove = async (isRetry: boolean) => {
     if (isRetry) await lock.confirm();
     const { services, secrets, configs, networks } = isRetry ? await list() : first;
-    // The leader removes the service of a one-off command by itself.
-    for (const { id } of services)
-      await unless(Code.NOT_FOUND, control.RemoveService({ serviceId: id }));
+    const unstopped = await removeInOrder(cluster, { ...lock, services, awaitsAll: true });
     if (lockId !== undefined)
       await unless(Code.UNIMPLEMENTED, releases.RemoveReleases({ stack: name, lockId }));
     await tasksHaveToEnd(cluster, serviceIds);
     for (const { id } of secrets) await control.RemoveSecret({ secretId: id });
     for (const { id } of configs) await control.RemoveConfig({ configId: id });
     for (const { id } of networks) await control.RemoveNetwork({ networkId: id });
+    return unstopped;
   };
-  await resuming(cluster, remove, lock);
-  return true;
+  const { stuck, onDownNodes } = await resuming(cluster, remove, lock);
+  if (onDownNodes.length > 0)
+    lock.onNote?.(`Note: these tasks stop when their nodes return: ${tasksText(onDownNodes)}`);
+  if (stuck.length === 0) return true;
+  throw new ClientError(
+    'timeout',
+    `cannot finish removing stack ${name}: these tasks have not stopped: ${tasksText(stuck)}. Check Docker on their nodes, and run the command again`,
+  );
 }

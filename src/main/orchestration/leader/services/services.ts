@@ -78,6 +78,7 @@ export class Services implements Controller {
     // A service's tasks arrive together, so one lookup covers them all.
     let knownId = '';
     for (const change of changes) {
+      this.#slots.heldStops.onChange(change, enqueue);
       this.#slots.startGate.onChange(change, enqueue);
       this.#slots.pulls.onChange(change);
       if (change.kind === 'service') this.#onService(change, enqueue);

@@ -43,7 +43,7 @@ import {
 import { causeToMove, isLost } from '../../../workloads/volumes/moves/wishes.ts';
 import { writeTransition } from '../../../workloads/volumes/moves/write.ts';
 import { hasEnded, isDead, isDrained, isWanted } from '../services/core/tasks.ts';
-import { beginCopying, isSending, POLL_MS, routeOf } from './choose.ts';
+import { awaitsTurn, beginCopying, POLL_MS, routeOf } from './choose.ts';
 import { type Action, after, type Context, NOTHING, partyOf } from './context.ts';
 import { type Decision, type Facts, type JobState, nextStep } from './core/next-step.ts';
 import { damageOf } from './damaged-copies.ts';
@@ -292,7 +292,7 @@ export function operate(context: Context, id: string, operation: VolumeOperation
   if (decision.do !== 'choose') return coordinate(context, members, operation, decision);
   // The service of a move that goes back is down, so the move does not queue.
   const takesTurns = operation.kind === MOVE && operation.undoes === undefined;
-  if (takesTurns && isSending(context.view, first)) return after(context, POLL_MS);
+  if (takesTurns && awaitsTurn(context, first, members)) return after(context, POLL_MS);
   // The first volume's home counts, and one that a restore creates has none.
   const homeFirst = members.toSorted((a, b) => Number(!a.value.home) - Number(!b.value.home));
   const route = routeOf(context, homeFirst, operation);

@@ -11,7 +11,6 @@ import {
 } from '../../../../shared/model/data/data.ts';
 import { mountsOf } from '../../../../shared/model/tasks/docker-socket.ts';
 import { isEngineNode } from '../../../../shared/model/nodes/engines.ts';
-import { isGivenUp } from '../../../../shared/model/nodes/node-status.ts';
 import { runsToEnd } from '../../../../shared/model/services/run-outcome.ts';
 import { metOpenDatabase } from '../../../../shared/model/tasks/task-cause.ts';
 import { durationMs, millisOf } from '../../../../shared/model/time.ts';
@@ -20,27 +19,17 @@ import {
   GATED_LABEL,
   MIGRATION_LABEL,
 } from '../../../../shared/model/data/volume-guard.ts';
-import { isHalted } from '../../../../shared/model/data/volume-moves.ts';
 import { isSticky } from '../../../../shared/model/data/volumes.ts';
 import type { Service, Task } from '../../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
-import {
-  type VolumeRecord,
-  VolumeRecordState,
-} from '../../../../shared/wire/gen/volume_records.ts';
+import { VolumeRecordState } from '../../../../shared/wire/gen/volume_records.ts';
 import type { Change, Store } from '../../../cluster/store/transaction.ts';
 import type { TaskRow, View } from '../../../cluster/store/view.ts';
 import { runsAsMigration } from '../../../workloads/releases/jobs.ts';
 import { bindingsOf, claimantOf } from '../../../workloads/volumes/bindings.ts';
 import { knownDataUses, policyOf } from '../../../workloads/volumes/locate.ts';
 import { isSameMachine } from '../../../workloads/volumes/machines.ts';
-import {
-  haltedStackOf,
-  haltingVolumeOf,
-  stopsWithStack,
-  taskToStopBefore,
-} from '../../../workloads/volumes/moves/stack-halt.ts';
-import { outlastsDrain } from '../../../workloads/volumes/moves/wishes.ts';
+import { haltingVolumeOf } from '../../../workloads/volumes/moves/stack-halt.ts';
 import type { Enqueue } from '../../../cluster/store/controller.ts';
 import { isGlobal } from '../services/core/rules.ts';
 import { type SlotVolumes, type VolumeWait } from '../services/core/volume-wait.ts';
@@ -58,7 +47,7 @@ import {
 } from './stopping-writers.ts';
 import { missingVolumeOf, CAUSE_WORDS } from '../../../../shared/model/tasks/task-cause.ts';
 import { firstUsesOf } from './first-use.ts';
-import { hostGroupOf } from '../../../workloads/volumes/host-groups.ts';
+import { staysForMove, stopsForData } from './planned-stops.ts';
 import { mayKeepVolumes, waitForLastWrites } from './anonymous.ts';
 import { hookWaitText } from '../../../workloads/volumes/restore-hold.ts';
 
@@ -108,14 +97,6 @@ export class StartGate {
     const halting = haltingVolumeOf(view, service);
     const hookWait = hookWaitText(view, service);
     if (halting !== undefined || hookWait !== undefined) this.#await(ANY, key());
-    const stopsLater = (row: TaskRow): boolean => {
-      const earlier = halting && taskToStopBefore(view, haltedStackOf(halting.value), row);
-      if (earlier !== undefined) this.#await(earlier.id, key());
-      return earlier !== undefined;
-    };
-    const mustStop = (row: TaskRow): boolean =>
-      ((halting !== undefined && stopsWithStack(row)) || recordsOf(view, row).some(isHalted)) &&
-      !stopsLater(row);
     return {
       blocksPlacement: () => {
         if (typeof slot !== 'number' || (!mayKeep && mountsOf(service.spec.task).length === 0))
@@ -125,25 +106,11 @@ export class StartGate {
         return isBlocked;
       },
       outlastsDrain: (row) => {
-        const node = view.nodes.get(row.nodeId);
-        // A task also stays for as long as the volumes of its group do (HOST3).
-        const ofGroup = hostGroupOf(view, service)
-          .flatMap((member) => bindingsOf(view, claimantOfSlot(member, 1)))
-          .flatMap(({ record }) => record?.value ?? []);
-        const records =
-          node === undefined || isGivenUp(node) ? [] : [...recordsOf(view, row), ...ofGroup];
-        const outlasts =
-          !mustStop(row) &&
-          (!records.some(isHalted) || stopsLater(row)) &&
-          records.some(
-            (record) =>
-              outlastsDrain(view, record) &&
-              isSameMachine(view, row.nodeId, record.home?.nodeId ?? ''),
-          );
+        const outlasts = staysForMove(view, service, row);
         if (outlasts) this.#await(ANY, key());
         return outlasts;
       },
-      mustStop,
+      mustStop: (row) => stopsForData(view, service, row),
       isRepaired: (row) => this.#isRepaired(view, row, key),
       waitOf: (row, beside) => {
         if (halting !== undefined) return { ...SILENT, text: gatheringText(halting.value) };
@@ -270,9 +237,6 @@ export function withGateLabel(view: View, row: TaskRow, task: Task | undefined):
   };
   return { ...whole, annotations: { ...whole.annotations, labels } };
 }
-
-const recordsOf = (view: View, row: TaskRow): readonly VolumeRecord[] =>
-  bindingsOf(view, claimantOf(row)).flatMap(({ record }) => record?.value ?? []);
 
 const SILENT: VolumeWait = { text: '', untilMs: Infinity, isMisplaced: false };
 

@@ -3,7 +3,7 @@
  * finish a request on the new data that it began on the old.
  */
 import { withDependencies } from '../../../../shared/model/depends-on.ts';
-import { isNodeDown, isUp } from '../../../../shared/model/tasks/task-condition.ts';
+import { isNodeDown } from '../../../../shared/model/tasks/task-condition.ts';
 import { stackOf } from '../../../../shared/stack/labels.ts';
 import type { Service } from '../../../../shared/wire/gen/objects.ts';
 import { RestartPolicyRestartCondition, TaskState } from '../../../../shared/wire/gen/types.ts';
@@ -14,7 +14,7 @@ import {
 } from '../../../../shared/wire/gen/volume_records.ts';
 import type { TaskRow, View } from '../../../cluster/store/view.ts';
 import { volumeRecords } from '../stored.ts';
-import { isBoundTo, type Volume } from './groups.ts';
+import type { Volume } from './groups.ts';
 
 /** The stack that uses the volume, or else the one that has declared it. Empty if there is none. */
 export function owningStackOf(view: View, { stack, users }: VolumeRecord): string {
@@ -65,44 +65,26 @@ export const haltedTasksOf = (view: View, stack: string): readonly TaskRow[] =>
     .filter(stopsWithStack);
 
 /** Whether the task may have a container on a node that can still report its end. */
-function isAlive(view: View, { state, nodeId }: TaskRow): boolean {
+export function isAlive(view: View, { state, nodeId }: TaskRow): boolean {
   const node = view.nodes.get(nodeId);
   if (node === undefined || isNodeDown(node)) return false;
   return state >= TaskState.ASSIGNED && state <= TaskState.RUNNING;
 }
 
-/** A service stops after its dependents. Those with data, and what they depend on, also stop after all others. */
-function servicesBefore(view: View, stack: string, serviceId: string): readonly Service[] {
-  const all = servicesOfStack(view, stack);
-  const own = all.find(({ id }) => id === serviceId);
-  if (own === undefined) return [];
+/** In a halted stack, the services with data, and what they depend on, stop after all others (BAK47). */
+export function haltedBefore(view: View, service: Service): readonly Service[] {
+  if (haltingVolumeOf(view, service) === undefined) return [];
+  const all = servicesOfStack(view, stackOf(service) ?? '');
   const users = new Set(
     volumeRecords
       .all(view)
       .flatMap(({ value }) => (value.hasOnlySentFiles ? [] : value.users))
-      .map(({ service }) => service),
+      .map((user) => user.service),
   );
   const withData = all.filter(({ spec }) => users.has(spec.annotations.name));
   const late = withDependencies(withData, all);
-  const needed = withDependencies([own], all);
-  return all
-    .filter((other) => !needed.has(other))
-    .filter(
-      (other) => (late.has(own) && !late.has(other)) || withDependencies([other], all).has(own),
-    );
-}
-
-/** A task that must end before the halt stops this one, because it may need this one to finish its work. */
-export function taskToStopBefore(view: View, stack: string, row: TaskRow): TaskRow | undefined {
-  if (!isUp(row, view.nodes.get(row.nodeId)) || !isAlive(view, row)) return undefined;
-  const volumes = volumeRecords.all(view).filter(({ value }) => haltedStackOf(value) === stack);
-  const willStop = (other: TaskRow): boolean =>
-    stopsWithStack(other) ||
-    (other.desiredState === TaskState.RUNNING &&
-      volumes.some(({ id }) => isBoundTo(view, other, id)));
-  return servicesBefore(view, stack, row.serviceId)
-    .flatMap(({ id }) => view.tasks.byService(id))
-    .find((other) => isAlive(view, other) && willStop(other));
+  const isLate = [...late].some(({ id }) => id === service.id);
+  return isLate ? all.filter((other) => !late.has(other)) : [];
 }
 
 /** Names the tasks that a restore of several parts has told to stop, and still waits for. */

@@ -67,7 +67,7 @@ class Parts {
       }
       sent = plan;
       const left = withoutStepsOf(plan, this.#begun.union(new Set(this.#options.retired)));
-      return apply(this.#cluster, names === undefined ? left : partOf(left, names));
+      return apply(this.#cluster, names === undefined ? left : partOf(left, names), this.#lock);
     };
     const applied = await resuming(this.#cluster, attempt, this.#lock);
     for (const name of jobs) this.#begun.add(name);

@@ -6,6 +6,9 @@ import type { Cluster } from '../../cluster.ts';
 import { runOverlapping } from './overlap.ts';
 import { portsHaveToBeFree, tasksHaveToEnd, tasksHaveToStop } from './waits.ts';
 import { ClientError } from '../../errors.ts';
+import { namingAmong, stoppedBefore } from '../../../stack/stop-order.ts';
+import { stackOf } from '../../../stack/labels.ts';
+import { removeInOrder, type StopOptions } from '../../ordered-stop.ts';
 import { withIds } from '../../references.ts';
 import { specDigest } from '../../spec-digest.ts';
 import { byLowerName } from '../draft.ts';
@@ -42,14 +45,19 @@ export const requireCurrent = (cluster: Cluster, plan: Plan): Promise<void> =>
   new Execution(cluster).prepare(plan);
 
 /**
- * Resolves when the managers have stored every change, which is before the tasks run.
+ * Resolves when the managers have stored every change, which is before the tasks run. A service is removed only
+ * after the tasks of its removed dependents have ended.
  *
  * @throws ClientError `refused`, before any change, if the plan has refusals or one of its services has changed
  * since it was made; `failed` if a step fails
  */
-export async function apply(cluster: Cluster, plan: Plan): Promise<Applied> {
+export async function apply(
+  cluster: Cluster,
+  plan: Plan,
+  options: StopOptions = {},
+): Promise<Applied> {
   requireAccepted(plan);
-  const execution = new Execution(cluster);
+  const execution = new Execution(cluster, options);
   await execution.prepare(plan);
   let done = 0;
   await runOverlapping(plan.steps, carriesData, async (step) => {
@@ -105,6 +113,8 @@ type Update = StepOf<'update' | 'release-ports' | 'resume'>;
 
 const carriesData = (step: Step): boolean =>
   step.op === 'create' && (step.kind === 'secret' || step.kind === 'config');
+const removesService = (step: Step): step is StepOf<'remove'> =>
+  step.op === 'remove' && step.kind === 'service';
 const isUpdate = (step: Step): step is Update => 'specVersion' in step;
 const specVersionOf = (service: Service | undefined): number | undefined =>
   service && (service.specVersion?.index ?? -1);
@@ -129,8 +139,13 @@ class Execution {
   #services = new Map<string, Service>();
   /** Services whose tasks may not have been shut down yet. */
   readonly #removed: string[] = [];
+  /** The services that the plan has yet to remove, by ID. */
+  readonly #doomed = new Map<string, Service>();
+  readonly #options: StopOptions;
+  #steps: readonly Step[] = [];
 
-  constructor(cluster: Cluster) {
+  constructor(cluster: Cluster, options: StopOptions = {}) {
+    this.#options = options;
     this.#cluster = cluster;
   }
 
@@ -146,6 +161,11 @@ class Execution {
   async prepare({ steps, services: planned }: Plan): Promise<void> {
     const { services } = await this.#cluster.control.ListServices({});
     this.#services = new Map(services.map((service) => [service.id, service]));
+    this.#steps = steps;
+    for (const { id } of steps.filter(removesService)) {
+      const service = this.#services.get(id);
+      if (service !== undefined) this.#doomed.set(id, service);
+    }
     const byName = byLowerName(services);
     for (const step of steps) {
       const isOutdated = isUpdate(step)
@@ -236,13 +256,28 @@ class Execution {
     });
   }
 
-  async #remove({ kind, id, name, awaitsTasks }: StepOf<'remove'>): Promise<void> {
+  /** Also removes the services of the steps that follow directly, and the dependents that later steps would remove. */
+  async #removeServices(step: Step): Promise<void> {
+    const rest = this.#steps.slice(this.#steps.indexOf(step));
+    const end = rest.findIndex((each) => !removesService(each));
+    const next = (end === -1 ? rest : rest.slice(0, end))
+      .filter(removesService)
+      .flatMap(({ id }) => this.#doomed.get(id) ?? []);
+    const naming = namingAmong([...this.#services.values()]);
+    const all = next.flatMap((service) => [service, ...stoppedBefore(service, naming)]);
+    const services = [...new Set(all)].filter(({ id }) => this.#doomed.delete(id));
+    const stack = services.map(stackOf).at(0);
+    await removeInOrder(this.#cluster, { ...this.#options, stack, services });
+  }
+
+  async #remove(step: StepOf<'remove'>): Promise<void> {
+    const { kind, id, name, awaitsTasks } = step;
     const { control } = this.#cluster;
     // The leader may have removed an unused sent file to make room.
     if (kind === 'secret') await unless(Code.NOT_FOUND, control.RemoveSecret({ secretId: id }));
     else if (kind === 'config') await control.RemoveConfig({ configId: id });
     else if (kind === 'service') {
-      await control.RemoveService({ serviceId: id });
+      if (this.#doomed.has(id)) await this.#removeServices(step);
       this.#removed.push(id);
       const service = this.#services.get(id);
       if (awaitsTasks && service !== undefined) await tasksHaveToStop(this.#cluster, service);
