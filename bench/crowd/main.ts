@@ -1,5 +1,4 @@
 /** The process of a crowd of simulated workers; it obeys what its parent sends (`messages.ts`). */
-import tls from 'node:tls';
 import { fetchRoot, joinApproach, requestCertificate } from '../../src/main/cluster/ca/join.ts';
 import { REAL_TURNS } from '../../src/main/base/kit/turns.ts';
 import { Pace } from '../../src/main/orchestration/dispatcher/pace.ts';
@@ -9,9 +8,6 @@ import type { Credentials } from '../../src/main/cluster/rpc/listener.ts';
 import type { FromCrowd, Membership, ToCrowd } from './messages.ts';
 import { Tally } from './tally.ts';
 import { CrowdWorker } from './worker.ts';
-
-/** What Docker Engine 20.10 offers. Skein's agent has Node's default, whose post-quantum key costs both sides more. */
-const ENGINE_CURVES = 'X25519:P-256:P-384:P-521';
 
 // Sessions fail by the thousand while a manager is away, and are not told apart by where they did.
 Error.stackTraceLimit = 0;
@@ -60,7 +56,6 @@ function reportCounts(periodMs: number): void {
 
 async function join(order: Extract<ToCrowd, { t: 'join' }>): Promise<void> {
   const { address, followers, membership, like, report, returns } = order;
-  if (returns !== 'skein' && like !== 'skein') tls.DEFAULT_ECDH_CURVE = ENGINE_CURVES;
   const timesTasks = returns === false || followers.length > 0;
   reportCounts(timesTasks ? COUNTS_PERIOD_MS.tasks : COUNTS_PERIOD_MS.returns);
   const nextIdentity = await identities(address, membership);

@@ -52,6 +52,9 @@ export type WorkerOptions = {
 /** A busy manager may turn away a worker's first session too. */
 const FIRST_ATTEMPTS_MAX = 5;
 
+/** What Docker Engine 20.10 offers. Skein's agent also has a post-quantum key, which costs both sides more. */
+const ENGINE_KEY_GROUPS = 'X25519:P-256:P-384:P-521';
+
 /** The same for all workers of this process, which have one issuer. */
 let tlsInfo: NodeDescription['tlsInfo'];
 
@@ -152,8 +155,10 @@ export class CrowdWorker {
     this.#attempts += 1;
     await pace.turn();
     this.#stop.signal.throwIfAborted();
+    const { rootPem } = credentials;
+    const keyGroups = returns === 'skein' || like === 'skein' ? undefined : ENGINE_KEY_GROUPS;
     const session = new CrowdSession({
-      target: { to: 'manager', address, rootPem: credentials.rootPem, identity: credentials },
+      target: { to: 'manager', address, rootPem, identity: credentials, keyGroups },
       request: () => this.#request(),
       onAssignments: (bytes) => this.#apply(bytes),
       onReceived: (stream, bytes) => {

@@ -13,6 +13,7 @@ import { testCluster, type TestCluster } from '../ca/testing/identities.ts';
 import { silentLog } from '../../log.ts';
 import { LISTENS_AT, Role } from './authorise.ts';
 import { Channel } from './client.ts';
+import { dial } from './connection.ts';
 import { Code } from '../../../shared/rpc/errors.ts';
 import { frame } from './frames.ts';
 import { Health } from './health.ts';
@@ -292,6 +293,25 @@ describe('a listener', () => {
     await once(fine, 'secureConnect');
     fine.destroy();
     await assertServes();
+  });
+
+  test('a client prefers a post-quantum key exchange, and agrees on the groups of older servers', async () => {
+    const { certificatePem: cert, keyPem: key, rootPem } = manager;
+    for (const [ecdhCurve, expected] of [
+      ['auto', 'X25519MLKEM768'],
+      ['X25519:P-256', 'X25519'],
+      ['P-256', 'prime256v1'],
+    ] as const) {
+      await using server = tls.createServer({ cert, key, ecdhCurve }).listen(0, '127.0.0.1');
+      await once(server, 'listening');
+      const place = server.address();
+      assert(typeof place === 'object' && place !== null);
+      const target = { to: 'manager', address: `127.0.0.1:${place.port}`, rootPem } as const;
+      const socket = await dial(target, AbortSignal.timeout(10_000));
+      const agreed = socket.getEphemeralKeyInfo();
+      socket.destroy();
+      assert.equal(agreed && 'name' in agreed && agreed.name, expected);
+    }
   });
 
   test('odd requests get a status, and the connection goes on', async () => {
