@@ -192,7 +192,7 @@ export class CrowdWorker {
 
   /** Waits for the end of the session, and opens others as often as it takes. */
   async #follow(first: { readonly ended: Promise<never> }): Promise<void> {
-    const { returns, onError } = this.#options;
+    const { managers, returns, onError } = this.#options;
     const { signal } = this.#stop;
     let session: { readonly ended: Promise<never> } | undefined = first;
     while (!signal.aborted) {
@@ -208,7 +208,7 @@ export class CrowdWorker {
         }
       }
       session = undefined;
-      const delayMs = this.#backoff.next(realEnv.randBelow);
+      const delayMs = this.#backoff.next(realEnv.randBelow, managers.length);
       await sleep(delayMs, undefined, { signal }).catch(() => undefined);
     }
   }
