@@ -345,12 +345,14 @@ export class Manager {
     const { raftLog, joins, security } = this.#options;
     this.#health.set('Skein', true);
     await this.#history.open();
-    await this.#listen();
+    const tcp = await this.#listen();
     if (raftLog.member() === undefined && joins !== undefined) {
       this.#health.set('Raft', true); // the leader dials back before it answers
       const { nodeId, organization: clusterId } = security.identity;
       await this.#group.join({ ...joins, nodeId, clusterId });
     }
+    // Nodes would give up before their calls are answered, and their handshakes would delay the start (MGR8).
+    using _ = tcp.pause();
     await this.#group.start();
     this.#addressChanges = new AddressChanges({
       nodeId: security.identity.nodeId,
@@ -424,7 +426,7 @@ export class Manager {
     this.#components.dispatcher.managersChanged();
   }
 
-  async #listen(): Promise<void> {
+  async #listen(): Promise<Listener> {
     const { security, log, listen, advertise, controlSocket } = this.#options;
     const { requests } = this.#history;
     const services = [this.#health.service, ...this.#components.services].map((each) =>
@@ -458,6 +460,7 @@ export class Manager {
       for (const listener of this.#listeners) listener.useCredentials(identity.credentials);
       this.#group.reconnect();
     });
+    return tcp;
   }
 
   #operations(): Operations {
