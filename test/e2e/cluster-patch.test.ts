@@ -78,7 +78,7 @@ async function rebootDatabaseServer(lab: PatchLab): Promise<void> {
   await lab.untilHealthy();
 }
 
-test('cluster patch loses no order, and fails fewer requests than a reboot', OPTIONS, async (t) => {
+test('cluster patch loses no order, and a reboot fails twice as many requests', OPTIONS, async (t) => {
   using undo = new Undo();
   const log = (text: string): void => t.diagnostic(text);
   await using lab = await PatchLab.boot(undo, {
@@ -112,7 +112,7 @@ test('cluster patch loses no order, and fails fewer requests than a reboot', OPT
     await patchAgain(lab);
     const rebooted = await underLoad('a plain reboot', rebootDatabaseServer(lab));
     assert.deepEqual(patched.pages.failures, []);
-    assert.ok(patched.orders.failures.length < rebooted.orders.failures.length);
+    assert.ok(2 * patched.orders.failures.length <= rebooted.orders.failures.length);
   } catch (cause) {
     throw new Error(await lab.guide.describe(), { cause });
   }
