@@ -58,7 +58,7 @@ const LOCK_SECONDS = 600;
 export const SHELL_FUNCTIONS = `fail() { echo "$1" >&2; exit 1; }
 waited=0
 apt_get() {
-  until said=$(DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1 apt-get -qq -y -o Dpkg::Options::=--force-confold "$@" 2>&1 </dev/null); do
+  until said=$(DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1 apt-get -qq -y -o Dpkg::Use-Pty=0 -o Dpkg::Options::=--force-confold "$@" 2>&1 </dev/null); do
     case $said in
       *'Could not get lock'*|*'locked by another process'*) ;;
       *) printf '%s\\n' "$said" >&2; return 1;;
