@@ -7,7 +7,11 @@ import {
   RestartPolicy,
   RestartPolicyRestartCondition,
 } from '../../../../shared/wire/gen/types.ts';
-import { VolumeMode } from '../../../../shared/wire/gen/volume_records.ts';
+import {
+  StartCheck,
+  StartCheckState,
+  VolumeMode,
+} from '../../../../shared/wire/gen/volume_records.ts';
 import type { TaskSpec } from '../../../../shared/wire/gen/specs.ts';
 import { baselineOf } from './baseline.ts';
 import { planText } from './plan-text.ts';
@@ -130,6 +134,25 @@ test('[PAT3] data waits for its server unless it can move to a standby that is d
   ]) {
     assert.deepEqual(outline(plan), ['s0 db0']);
     assert.ok(!hasSameEffects(plan, planOf(layout)));
+  }
+});
+
+test("[PAT3] a standby's failed check rules out a move, unless the standby is drained for its own turn", () => {
+  const layout = { servers: [DUE, CURRENT, CURRENT], volumes: [{ home: 0, standby: 1 }] };
+  for (const [check, staysDuringDrain, expected] of [
+    [StartCheckState.FAILED, false, 's0 db0'],
+    [StartCheckState.FAILED, true, 's0 data0>s1'],
+    [StartCheckState.CHECKING, false, 's0 data0>s1'],
+  ] as const) {
+    const startChecks = [StartCheck.create({ place: { nodeId: 's1' }, state: check })];
+    const checked = (state: State): State => ({
+      ...state,
+      volumes: state.volumes.map(({ record = assert.fail(), ...volume }) => {
+        const standbys = record.standbys.map((each) => ({ ...each, staysDuringDrain }));
+        return { ...volume, record: { ...record, startChecks, standbys } };
+      }),
+    });
+    assert.deepEqual(outline(planOf(layout, { state: checked })), [expected]);
   }
 });
 

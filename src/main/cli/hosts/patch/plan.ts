@@ -2,7 +2,6 @@
 import { boundServices } from '../../../../shared/client/consequences/facts.ts';
 import { nodeName } from '../../../../shared/client/diagnosis/diagnosis.ts';
 import { ANONYMOUS } from '../../../../shared/model/data/node-data.ts';
-import { openChecksOf } from '../../../../shared/model/data/volume-failover.ts';
 import { completeCopiesOf } from '../../../../shared/model/data/volume-moves.ts';
 import { shareTask, tiedGroups } from '../../../../shared/model/data/volume-siblings.ts';
 import { isSticky } from '../../../../shared/model/data/volumes.ts';
@@ -11,6 +10,7 @@ import type { Consequence } from '../../../../shared/wire/gen/consequences.ts';
 import type { Node } from '../../../../shared/wire/gen/objects.ts';
 import { NodeSpecAvailability } from '../../../../shared/wire/gen/specs.ts';
 import {
+  StartCheckState,
   VolumeMode,
   VolumeOperationKind,
   type VolumeRecord,
@@ -76,11 +76,21 @@ function volumesOn({ volumes }: State, { id }: Node): readonly Volume[] {
   });
 }
 
-/** The nodes that have a complete copy, and are not known to be unable to start the tasks. */
+const hasFailedCheck = ({ startChecks }: VolumeRecord, nodeId = ''): boolean =>
+  startChecks.some(
+    ({ place, state }) => place?.nodeId === nodeId && state === StartCheckState.FAILED,
+  );
+
+/**
+ * The nodes that have a complete copy, and are not known to be unable to start the tasks. A standby that an earlier run
+ * has left drained is checked again when it is done (VMOV130).
+ */
 export const standbysOf = (record: VolumeRecord): readonly string[] =>
   completeCopiesOf(record)
-    .flatMap(({ place }) => place?.nodeId ?? [])
-    .filter((id) => openChecksOf(record).every(({ place }) => place?.nodeId !== id));
+    .filter(
+      ({ place, staysDuringDrain }) => staysDuringDrain || !hasFailedCheck(record, place?.nodeId),
+    )
+    .flatMap(({ place }) => place?.nodeId ?? []);
 
 /** The leader also moves the volumes of a stack together if they share their copies. */
 const stayTogether = ({ record: a }: Volume, { record: b }: Volume): boolean =>
