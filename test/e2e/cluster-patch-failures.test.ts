@@ -13,7 +13,7 @@ const OPTIONS = { skip: whyNoPatchLab() ?? false, timeout: 2_400_000 };
 const PATCH = 'skein cluster patch --yes';
 const STEPS = ['downloading', 'moving', 'draining', 'installing', 'rebooting', 'serves'];
 const STEP = new RegExp(`^server\\d: (?:${STEPS.join('|')})`);
-/** A step is announced before it begins. */
+/** A step is announced before it begins. A download from a local repository takes less time than this. */
 const KILL_DELAY_MS = 500;
 
 type Log = (text: string) => void;
@@ -21,10 +21,12 @@ type Log = (text: string) => void;
 async function meetBrokenPackage(lab: PatchLab): Promise<void> {
   await lab.publish(2, 'systemctl stop docker.socket docker; echo the package is broken; exit 1');
   for (const _ of ['first', 'repeated']) {
-    await lab.reader.type(PATCH, {
+    const output = await lab.reader.type(PATCH, {
       code: 1,
-      prints: /the package is broken[^]*stays drained[^]*run "skein cluster patch" again/,
+      prints:
+        /to their standby[^]*the package is broken[^]*stays drained[^]*run "skein cluster patch" again/,
     });
+    assert.doesNotMatch(output, /\\x0d/);
     const out = await lab.nodesOut();
     assert.equal(out.length, 1);
     assert.deepEqual(
@@ -50,9 +52,11 @@ async function runToNewStep(lab: PatchLab, seen: Set<string>, log: Log): Promise
   createInterface(child.stdout).on('line', (line) => {
     lines.push(line);
     const [step] = STEP.exec(line) ?? [];
-    if (step === undefined || seen.has(step) || killed !== undefined) return;
+    if (step === undefined || seen.has(step)) return;
     seen.add(step);
-    killed = sleep(KILL_DELAY_MS).then(() => laptop.try('sh', '-c', 'kill -KILL $(cat pid)'));
+    killed ??= sleep(step.endsWith('downloading') ? 0 : KILL_DELAY_MS).then(() =>
+      laptop.try('sh', '-c', 'kill -KILL $(cat pid)'),
+    );
   });
   const [code] = await exited;
   await killed;

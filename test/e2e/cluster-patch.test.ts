@@ -78,42 +78,46 @@ async function rebootDatabaseServer(lab: PatchLab): Promise<void> {
   await lab.untilHealthy();
 }
 
-test('cluster patch loses no order, and a reboot fails twice as many requests', OPTIONS, async (t) => {
-  using undo = new Undo();
-  const log = (text: string): void => t.diagnostic(text);
-  await using lab = await PatchLab.boot(undo, {
-    composeFile: COMPOSE_FILE,
-    latencies: DISTANT,
-    offMs: OFF_MS,
-    log,
-  });
-  try {
-    const { shop, site } = await openSites(lab);
-    const underLoad = async (title: string, work: Promise<void>) => {
-      const [orders, pages] = await Promise.all([shop.during(work), site.during(work)]);
-      for (const [stack, { acknowledged, failures }] of Object.entries({
-        shop: orders,
-        site: pages,
-      })) {
-        const total = acknowledged.length + failures.length;
-        log(
-          [
-            `${title}: ${failures.length} of ${total} requests to ${stack} failed`,
-            ...failures,
-          ].join('\n'),
-        );
-      }
-      await assertStored(lab, orders.acknowledged);
-      return { orders, pages };
-    };
-    await lab.publish(2, 'systemctl restart docker');
-    await lab.reader.type('skein cluster patch --dry-run', { code: 1 });
-    const patched = await underLoad('cluster patch', patch(lab));
-    await patchAgain(lab);
-    const rebooted = await underLoad('a plain reboot', rebootDatabaseServer(lab));
-    assert.deepEqual(patched.pages.failures, []);
-    assert.ok(2 * patched.orders.failures.length <= rebooted.orders.failures.length);
-  } catch (cause) {
-    throw new Error(await lab.guide.describe(), { cause });
-  }
-});
+test(
+  'cluster patch loses no order, and a reboot fails twice as many requests',
+  OPTIONS,
+  async (t) => {
+    using undo = new Undo();
+    const log = (text: string): void => t.diagnostic(text);
+    await using lab = await PatchLab.boot(undo, {
+      composeFile: COMPOSE_FILE,
+      latencies: DISTANT,
+      offMs: OFF_MS,
+      log,
+    });
+    try {
+      const { shop, site } = await openSites(lab);
+      const underLoad = async (title: string, work: Promise<void>) => {
+        const [orders, pages] = await Promise.all([shop.during(work), site.during(work)]);
+        for (const [stack, { acknowledged, failures }] of Object.entries({
+          shop: orders,
+          site: pages,
+        })) {
+          const total = acknowledged.length + failures.length;
+          log(
+            [
+              `${title}: ${failures.length} of ${total} requests to ${stack} failed`,
+              ...failures.slice(0, 5),
+            ].join('\n'),
+          );
+        }
+        await assertStored(lab, orders.acknowledged);
+        return { orders, pages };
+      };
+      await lab.publish(2, 'systemctl restart docker');
+      await lab.reader.type('skein cluster patch --dry-run', { code: 1 });
+      const patched = await underLoad('cluster patch', patch(lab));
+      await patchAgain(lab);
+      const rebooted = await underLoad('a plain reboot', rebootDatabaseServer(lab));
+      assert.deepEqual(patched.pages.failures, []);
+      assert.ok(2 * patched.orders.failures.length <= rebooted.orders.failures.length);
+    } catch (cause) {
+      throw new Error(await lab.guide.describe(), { cause });
+    }
+  },
+);
