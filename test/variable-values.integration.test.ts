@@ -24,7 +24,7 @@ const NO_ERROR = /^(?!.*Error: )/s;
 /** The commands that this file does not search, by reason. */
 const EXEMPT = {
   'exists to print settings':
-    'config:inspect network:inspect secret:inspect service:inspect stack:config task:inspect volume:inspect',
+    'config:inspect env:export network:inspect secret:inspect service:inspect stack:config task:inspect volume:inspect',
   "passes on a program's output, or a connection":
     'console cp dial-stdio exec logs port-forward run service:logs stack:logs',
   'runs or sets up a node': `cluster:init cluster:upgrade companion down leave manager node:add node:equip
@@ -265,7 +265,13 @@ test('no output has the value of a variable', async (t) => {
     await search('node:drain', '-d a', ID);
     await search('service:rm', 'shop_db', /shop_db/);
     await search('stack:rm', 'shop', /^shop$/m);
-    await search('events', '--format json', /shop_web/);
+    await search('env:import', '.env', /STAFF, VALUE/);
+    await write(FILE, 'marker5');
+    await search('env:import', '.env', /This replaces VALUE/);
+    await search('env:set', 'VALUE=marker', /give only its name/);
+    await search('env:ls', '--format json', /VALUE/);
+    await search('env:rm', '--yes STAFF', /STAFF/);
+    await search('events', '--format json', /shop_web/, /STAFF,VALUE/);
   });
 
   await t.test('[VAL2] every command is either searched or exempt', () => {

@@ -217,6 +217,9 @@ async function addSettings(a: StoredHost, undo: Undo): Promise<string> {
     echo password | skein registry login registry.example.com -u ana --password-stdin
     echo http://127.0.0.1:9/hook | skein alert add team --url-file - --after 1s --only node-down
     echo http://127.0.0.1:9/ping | skein alert add monitor --url-file - --type monitor
+    printf '%s\\n' 'PLAIN=first' 'QUOTED="two\\nlines, \\$5"' GONE=1 | skein env import --stack stored -
+    echo '${PAYLOAD}' | skein env set --stack stored --yes PLAIN
+    skein env rm --stack stored --yes GONE
     skein console --print
     skein token create brief --role viewer --expires 1s -q
     tar -cf - payload | docker -H unix://${a.engine.socketPath} import - note:1

@@ -201,6 +201,13 @@ for (const name of RUNS_LONG ? oldestFirst : oldestFirst.slice(-1)) {
     }
     if (Number(/\d+/.exec(name)) >= 21)
       await host.sh(`skein stack history stays | grep '^2 .*failed, current'`);
+    if (Number(/\d+/.exec(name)) >= 28) {
+      assert.equal(
+        await host.sh('skein env export --stack stored'),
+        `PLAIN='${PAYLOAD}'\nQUOTED="two\\nlines, \\$5"`,
+      );
+      assert.match(await host.sh('skein env ls --stack stored'), /PLAIN .* ago +\S+@/);
+    }
     assertReadsItsFiles('a');
   });
 }

@@ -37,6 +37,7 @@ import {
 } from '../../src/shared/wire/gen/releases.ts';
 import { NetworkChanges, RouteChanges } from '../../src/shared/wire/gen/routes.ts';
 import { StoreSnapshot } from '../../src/shared/wire/gen/snapshot.ts';
+import { StoredVariables } from '../../src/shared/wire/gen/variables.ts';
 import type { DataPosition, VolumeRecord } from '../../src/shared/wire/gen/volume_records.ts';
 import type { Codec } from '../../src/shared/wire/runtime.ts';
 import { WAIT_MS } from '../../test/support/hosts.ts';
@@ -163,6 +164,10 @@ const EXPECTED = {
   'a kept upgrade': (stored) =>
     internalSecrets(stored, 'release', StoredRelease).some(
       ({ release }) => release.upgrades.length > 0,
+    ),
+  "a stack's variables": (stored) =>
+    internalSecrets(stored, 'variables', StoredVariables).some(
+      ({ variables }) => variables.length === 2,
     ),
   'an undo right': (stored) =>
     internalSecrets(stored, 'stack-lock', StoredStackLock).some(

@@ -19,7 +19,7 @@ export const refuseDangerousFlag = {
 
 export type DangerFlags = { readonly yes?: boolean; readonly 'refuse-dangerous'?: boolean };
 
-const canAsk = (): boolean => process.stdin.isTTY && process.stderr.isTTY;
+export const canAsk = (): boolean => process.stdin.isTTY && process.stderr.isTTY;
 
 async function requireYes(
   lead: string,

@@ -20,7 +20,7 @@ export const DAILY_COMMANDS: readonly string[] = [
 
 /** Every visible top-level command and topic is in exactly one group. */
 export const GROUPS: Readonly<Record<string, readonly string[]>> = {
-  Applications: ['deploy', 'rollback', 'stack', 'service', 'secret', 'config'],
+  Applications: ['deploy', 'rollback', 'stack', 'service', 'env', 'secret', 'config'],
   Images: ['build', 'image', 'registry'],
   Traffic: ['route', 'cert', 'dns', 'network'],
   Data: ['volume', 'backup'],

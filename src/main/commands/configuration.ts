@@ -14,6 +14,7 @@ const TOPICS = {
   context: { description: 'Select remote clusters, and connect other tools to a cluster' },
   dns: { description: 'Keep the DNS records of routes pointed at healthy nodes' },
   'dns:provider': { description: 'Manage access to DNS zones' },
+  env: { description: "Store a stack's variables in the cluster, in place of .env" },
   image: { description: 'Manage the images that the cluster stores' },
   network: { description: 'Manage networks' },
   node: { description: 'Manage the nodes of the cluster' },

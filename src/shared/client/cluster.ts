@@ -51,6 +51,8 @@ export type Cluster = {
   readonly registries: ServiceClient<'Registries'>;
   /** The releases and locks of stacks. Older managers answer Unimplemented. */
   readonly releases: ServiceClient<'Releases'>;
+  /** The variables that are stored for stacks. */
+  readonly variables: ServiceClient<'Variables'>;
   /** The state of published ports on each node. */
   readonly routes: ServiceClient<'Routes'>;
   /** One-off commands; `runCommand` uses them. Older managers answer Unimplemented. */

@@ -77,6 +77,7 @@ export const clusterOverCalls = (calls: Calls, clock: Clock): Cluster => ({
   problems: client(calls, 'Problems'),
   releases: client(calls, 'Releases'),
   registries: client(calls, 'Registries'),
+  variables: client(calls, 'Variables'),
   routes: client(calls, 'Routes'),
   runs: client(calls, 'Runs'),
   storedLogs: client(calls, 'StoredLogs'),

@@ -6,7 +6,7 @@ import type { ProjectFlags } from '../project.ts';
 import type { Selection } from '../remote/selection.ts';
 import { readProject, ShortNames, type Word } from '../short-names.ts';
 
-type StackSelection = { readonly stack: string; readonly socket: string };
+export type StackSelection = { readonly stack: string; readonly socket: string };
 
 export abstract class ProjectCommand extends ClientCommand {
   protected override readonly scope: 'cluster' | 'later' = 'later';

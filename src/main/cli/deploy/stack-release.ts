@@ -1,5 +1,4 @@
 /** What `stack deploy` and `stack rollback` share: the lock, and applying a plan as a release on the terminal. */
-import { hostname } from 'node:os';
 import { Flags } from '@oclif/core';
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import { requireAccepted } from '../../../shared/client/deploy/apply/apply.ts';
@@ -18,7 +17,7 @@ import { deployWarnings } from '../../../shared/client/deploy/warnings/warnings.
 import { beforeRollback, forDryRun } from '../../../shared/client/deploy/rollback/way-back.ts';
 import { whyOf } from '../../../shared/kit/why.ts';
 import { RELEASES } from '../../../shared/model/services/releases.ts';
-import { userName } from '../../cluster/ssh/user-name.ts';
+import { localAuthor } from '../local-author.ts';
 import { hasNewRoutes, printPlan, printPlanWarnings } from './brief-plan.ts';
 import { briefErrorLines } from '../rollout/brief-rollout.ts';
 import { briefOf, withStatus } from '../brief-terminal.ts';
@@ -75,7 +74,7 @@ export const lockOptions = (
   terminal: Terminal,
   flags: { readonly timeout?: string; readonly 'break-lock'?: boolean } = {},
 ): LockOptions => ({
-  author: `${userName()}@${hostname()}`,
+  author: localAuthor(),
   timeoutMs: timeoutMsOf(flags.timeout ?? '0'),
   force: flags['break-lock'] === true,
   onNote: (text) => terminal.err(`${singleLine(text)}\n`),

@@ -34,6 +34,7 @@ const SERVICE_NAMES = {
   problems: 'Problems',
   releases: 'Releases',
   registries: 'Registries',
+  variables: 'Variables',
   routes: 'Routes',
   runs: 'Runs',
   storedLogs: 'StoredLogs',

@@ -60,6 +60,7 @@ const PLACES: Readonly<Record<ServiceName, Places>> = {
   Companions: { tcp: 'leader', socket: 'leader' },
   Registries: { tcp: 'leader', socket: 'leader' },
   Releases: { tcp: 'leader', socket: 'leader' },
+  Variables: { tcp: 'leader', socket: 'leader' },
   EngineImages: { tcp: 'here', socket: 'here' },
   ImagePulls: { tcp: 'here', socket: 'here' },
   TaskPorts: { tcp: 'here', socket: 'here' },
@@ -91,6 +92,7 @@ const READABLE_HERE: ReadonlySet<ServiceName> = new Set([
   'Registries',
   'Releases',
   'Tokens',
+  'Variables',
   'Volumes',
   'Mounts',
   'Consequences',
@@ -101,6 +103,7 @@ const CONFIRMS_WRITES: ReadonlySet<ServiceName> = new Set([
   'Control',
   'Operator',
   'Releases',
+  'Variables',
   'Volumes',
 ]);
 

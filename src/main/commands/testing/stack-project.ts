@@ -10,8 +10,10 @@ const config = await Config.load(join(import.meta.dirname, '..', '..', '..', '..
 
 type Name = Extract<
   keyof typeof COMMANDS,
-  | `${'stack' | 'service' | 'task' | 'volume' | 'network' | 'config'}:${string}`
+  | `${'stack' | 'service' | 'task' | 'volume' | 'network' | 'config' | 'env'}:${string}`
+  | 'build'
   | 'deploy'
+  | 'events'
   | 'rollback'
   | 'cp'
   | 'exec'

@@ -180,15 +180,17 @@ export const STACK_RULES: ReadonlyMap<string, StackRule> = new Map([
   rule(SERVICES.Pages.ListTaskPage, {
     request: ({ serviceId }, scope) => scope.requireService(serviceId),
   }),
-  ...Object.values(SERVICES.Releases).map(({ path }): readonly [string, StackRule] => [
-    path,
-    {
-      request: (request: { readonly stack: string }, scope) => ({
-        ...request,
-        stack: scope.only(request.stack),
-      }),
-    },
-  ]),
+  ...[...Object.values(SERVICES.Releases), ...Object.values(SERVICES.Variables)].map(
+    ({ path }): readonly [string, StackRule] => [
+      path,
+      {
+        request: (request: { readonly stack: string }, scope) => ({
+          ...request,
+          stack: scope.only(request.stack),
+        }),
+      },
+    ],
+  ),
   // Replaces the rule above: a promotion finds its images in another stack's releases.
   rule(SERVICES.Releases.ListReleases, {
     request: ({ stack }, scope) => ({

@@ -3864,6 +3864,30 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['values', 'values', 2, 'bytes', 'optional'],
   ],
   'skein.v1.GetNodeHistoryResponse': [['series', 'series', 1, 'skein.v1.NodeSeries', 'repeated']],
+  'skein.v1.Variable': [
+    ['name', 'name', 1, 'string', 'optional'],
+    ['value', 'value', 2, 'string', 'optional'],
+    ['changed_at', 'changedAt', 3, 'google.protobuf.Timestamp', 'optional'],
+    ['author', 'author', 4, 'string', 'optional'],
+  ],
+  'skein.v1.StoredVariables': [
+    ['stack', 'stack', 1, 'string', 'optional'],
+    ['variables', 'variables', 2, 'skein.v1.Variable', 'repeated'],
+  ],
+  'skein.v1.VariablesRequest': [['stack', 'stack', 1, 'string', 'optional']],
+  'skein.v1.VariablesResponse': [['variables', 'variables', 1, 'skein.v1.Variable', 'repeated']],
+  'skein.v1.SetVariablesRequest': [
+    ['stack', 'stack', 1, 'string', 'optional'],
+    ['variables', 'variables', 2, 'skein.v1.Variable', 'repeated'],
+    ['replaces', 'replaces', 3, 'string', 'repeated'],
+    ['author', 'author', 4, 'string', 'optional'],
+  ],
+  'skein.v1.SetVariablesResponse': [],
+  'skein.v1.RemoveVariablesRequest': [
+    ['stack', 'stack', 1, 'string', 'optional'],
+    ['names', 'names', 2, 'string', 'repeated'],
+  ],
+  'skein.v1.RemoveVariablesResponse': [],
   'skein.v1.VolumeJob': [
     ['id', 'id', 1, 'string', 'optional'],
     ['operation_id', 'operationId', 2, 'string', 'optional'],

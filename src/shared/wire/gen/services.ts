@@ -476,6 +476,14 @@ import {
   GetUsageResponse,
 } from './usage.ts';
 import {
+  RemoveVariablesRequest,
+  RemoveVariablesResponse,
+  SetVariablesRequest,
+  SetVariablesResponse,
+  VariablesRequest,
+  VariablesResponse,
+} from './variables.ts';
+import {
   HurryCopiesRequest,
   HurryCopiesResponse,
   ReportVolumeJobsRequest,
@@ -2696,6 +2704,44 @@ export const SERVICES = {
       requestStream: false,
       responseStream: false,
       roles: ['swarm-manager'],
+    },
+  },
+  Variables: {
+    ListVariables: {
+      path: '/skein.v1.Variables/ListVariables',
+      request: VariablesRequest,
+      response: VariablesResponse,
+      requestStream: false,
+      responseStream: false,
+      roles: ['swarm-manager'],
+      access: 'viewer',
+    },
+    GetVariables: {
+      path: '/skein.v1.Variables/GetVariables',
+      request: VariablesRequest,
+      response: VariablesResponse,
+      requestStream: false,
+      responseStream: false,
+      roles: ['swarm-manager'],
+      access: 'deployer',
+    },
+    SetVariables: {
+      path: '/skein.v1.Variables/SetVariables',
+      request: SetVariablesRequest,
+      response: SetVariablesResponse,
+      requestStream: false,
+      responseStream: false,
+      roles: ['swarm-manager'],
+      access: 'admin',
+    },
+    RemoveVariables: {
+      path: '/skein.v1.Variables/RemoveVariables',
+      request: RemoveVariablesRequest,
+      response: RemoveVariablesResponse,
+      requestStream: false,
+      responseStream: false,
+      roles: ['swarm-manager'],
+      access: 'admin',
     },
   },
   VolumeJobs: {

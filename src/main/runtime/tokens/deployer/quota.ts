@@ -5,6 +5,7 @@ import { Code, RpcError } from '../../../../shared/rpc/errors.ts';
 import type { SecretSpec } from '../../../../shared/wire/gen/specs.ts';
 import { Annotations } from '../../../../shared/wire/gen/types.ts';
 import { isSent, sentBudgetBytes } from '../../../workloads/releases/budget.ts';
+import { storedBytes, variablesOf } from '../../../workloads/variables/stored.ts';
 import type { Ownership } from './ownership.ts';
 
 type Payload = Pick<SecretSpec, 'annotations' | 'data'>;
@@ -23,9 +24,10 @@ export function checkQuota(own: Ownership, spec: Payload, stored?: Payload): voi
   const isAlike = (other: Payload): boolean => isSent(other) === isSent(spec);
   const replaced = stored !== undefined && isAlike(stored) ? sizeOf(stored) : 0;
   const added = sizeOf({ ...spec, data: (stored ?? spec).data }) - replaced;
+  const ofVariables = isSent(spec) ? 0 : storedBytes(token.stack, variablesOf(view, token.stack));
   const used = [...view.secrets.all(), ...view.configs.all()]
     .filter((each) => own.has(each) && isAlike(each.spec))
-    .reduce((sum, each) => sum + sizeOf(each.spec), 0);
+    .reduce((sum, each) => sum + sizeOf(each.spec), ofVariables);
   const budget = sentBudgetBytes(view);
   // An older client stores its files before the leader makes room for them.
   const limit = isSent(spec) ? budget + ARCHIVE_LIMITS.compressedBytes : budget * OTHERS_SHARE;
@@ -33,6 +35,7 @@ export function checkQuota(own: Ownership, spec: Payload, stored?: Payload): voi
   throw new RpcError(
     Code.RESOURCE_EXHAUSTED,
     `token ${token.name} may store at most ${sizeText(limit)} of ${isSent(spec) ? 'sent files' : 'secrets and configs'} ` +
-      `in stack ${token.stack}; remove some, or let an admin deploy this`,
+      `in stack ${token.stack}; remove some, or let an admin deploy this` +
+      (ofVariables > 0 ? `. Its stored variables take ${sizeText(ofVariables)} of that` : ''),
   );
 }

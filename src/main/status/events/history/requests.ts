@@ -29,7 +29,7 @@ export type RequestRecorderOptions = ChangeContext & {
 };
 
 const KINDS =
-  'Service|Node|Network|Secret|Config|Task|Cluster|Token|Alert|Volume|Resource|Extension';
+  'Service|Node|Network|Secret|Config|Task|Cluster|Token|Alert|Volume|Resource|Extension|Variables';
 const KIND = new RegExp(KINDS);
 const COMMAND_LENGTH_MAX = 4096;
 
@@ -95,6 +95,13 @@ function attributesOf(request: Fields): Readonly<Record<string, string>> {
     return text === '' ? [] : [[key, clipped(text)] as const];
   });
   return Object.fromEntries(shown);
+}
+
+/** The stack, and the names of the variables that a request sets or removes. */
+function variableDetails({ stack, variables, names }: Fields): Details {
+  const all = Array.isArray(variables) ? variables.map((each) => dig(each, 'name')) : names;
+  const list = clipped([all].flat().map(textOf).join(','), COMMAND_LENGTH_MAX);
+  return { name: clipped(textOf(stack), 256), attributes: { names: list } };
 }
 
 function decoded(codec: Method['request'], bytes: Uint8Array | undefined): unknown {
@@ -190,6 +197,7 @@ export class RequestRecorder {
       ...this.#options.store.view((view) => storedDetails(view, call.kind, objectId)),
       attributes: attributesOf(request),
       command: commandOf(request),
+      ...(call.kind === 'variables' && variableDetails(request)),
     };
   }
 

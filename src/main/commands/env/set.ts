@@ -1,0 +1,53 @@
+/** `skein env set`. */
+import { isUtf8 } from 'node:buffer';
+import { sizeText } from '../../../shared/kit/size-text.ts';
+import { variableProblem, VARIABLES_BYTES_MAX } from '../../../shared/model/variables.ts';
+import { StoringCommand, variablesFlags } from '../../cli/base-commands/variables-command.ts';
+import { CommandError, ExitCode } from '../../cli/command-error.ts';
+import { canAsk, yesFlag } from '../../cli/confirm.ts';
+import { argument } from '../../cli/flags/arguments.ts';
+import { askHidden } from '../../cli/terminal/terminal.ts';
+
+export class EnvSetCommand extends StoringCommand {
+  static override summary = 'Store one variable for a stack';
+  static override description =
+    'Asks for the value, or reads it from standard input, so that it is in no shell history or process list. ' +
+    'A value of one line loses its final line break. Services change only with the next deploy.';
+  static override examples = [
+    '<%= config.bin %> <%= command.id %> STRIPE_KEY',
+    '<%= config.bin %> <%= command.id %> --yes SIGNING_KEY < key.pem',
+  ];
+
+  static override args = { name: argument('Name of the variable') };
+  static override flags = { ...variablesFlags, ...yesFlag };
+
+  async run(): Promise<void> {
+    const { args, flags } = await this.parse(EnvSetCommand);
+    const { name } = args;
+    const problem = name.includes('=')
+      ? 'give only its name; the command asks for the value, or reads standard input'
+      : variableProblem(name, '');
+    if (problem !== undefined)
+      throw new CommandError(`cannot set the variable: ${problem}`, ExitCode.USAGE);
+    const selection = await this.selectStack(flags, flags.stack);
+    const value = canAsk() ? await askHidden(`Value of ${name}: `) : await this.#piped(name);
+    // A password manager that fails prints nothing.
+    if (value === '') {
+      throw new CommandError(
+        `cannot set ${name}: no value was given; to store an empty one, import the line "${name}="`,
+      );
+    }
+    await this.store(selection, new Map([[name, value]]), flags);
+  }
+
+  async #piped(name: string): Promise<string> {
+    const bytes = await this.terminal.read(VARIABLES_BYTES_MAX);
+    if (bytes.length > VARIABLES_BYTES_MAX) {
+      throw new CommandError(
+        `cannot set ${name}: the value exceeds the limit of ${sizeText(VARIABLES_BYTES_MAX)}; put it into a secret`,
+      );
+    }
+    if (!isUtf8(bytes)) throw new CommandError(`cannot set ${name}: the value is not UTF-8 text`);
+    return new TextDecoder().decode(bytes).replace(/^([^\r\n]*)\r?\n$/, '$1');
+  }
+}

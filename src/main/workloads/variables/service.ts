@@ -1,0 +1,88 @@
+/** A manager's `Variables` service. */
+import type { Env } from '../../../shared/kit/env.ts';
+import { sizeText } from '../../../shared/kit/size-text.ts';
+import { timestampOf } from '../../../shared/model/time.ts';
+import { variableProblem, VARIABLES_BYTES_MAX } from '../../../shared/model/variables.ts';
+import { Code, RpcError } from '../../../shared/rpc/errors.ts';
+import { failedPrecondition, invalidArgument, required } from '../../../shared/rpc/refusals.ts';
+import type {
+  RemoveVariablesRequest,
+  SetVariablesRequest,
+} from '../../../shared/wire/gen/variables.ts';
+import { authorOf } from '../../cluster/rpc/author.ts';
+import { implement, type Implementation } from '../../cluster/rpc/service.ts';
+import type { Store } from '../../cluster/store/transaction.ts';
+import { stackKey } from '../releases/stored.ts';
+import { storedBytes, VARIABLES, variablesOf } from './stored.ts';
+
+export type VariablesContext = {
+  readonly store: Pick<Store, 'view' | 'update'>;
+  readonly env: Pick<Env, 'nowMs' | 'newId'>;
+  /** @throws RpcError if a manager that may lead could not serve the variables */
+  readonly requireSupport: () => Promise<void>;
+};
+
+async function set(context: VariablesContext, request: SetVariablesRequest): Promise<void> {
+  const { store, env } = context;
+  const { author, replaces } = request;
+  const stack = required(request.stack, 'the stack');
+  const refusal = (cause: string): string =>
+    `cannot store the variables of stack ${stack}: ${cause}`;
+  for (const { name, value } of request.variables) {
+    const problem = variableProblem(name, value);
+    if (problem !== undefined) throw invalidArgument(refusal(problem));
+  }
+  await context.requireSupport();
+  await store.update((tx) => {
+    const changedAt = timestampOf(env.nowMs());
+    const byName = new Map(variablesOf(tx, stack).map((each) => [each.name, each]));
+    for (const { name, value } of request.variables) {
+      const old = byName.get(name);
+      if (old?.value === value) continue;
+      if (old !== undefined && !replaces.includes(name)) {
+        throw failedPrecondition(
+          refusal(`${old.author} has stored another value for ${name}; nothing was changed`),
+        );
+      }
+      byName.set(name, { name, value, changedAt, author });
+    }
+    const variables = [...byName.values()];
+    if (storedBytes(stack, variables) > VARIABLES_BYTES_MAX) {
+      const cause = `together they would exceed the limit of ${sizeText(VARIABLES_BYTES_MAX)}; nothing was changed. Put large values into secrets`;
+      throw invalidArgument(refusal(cause));
+    }
+    if (variables.length > 0) VARIABLES.put(tx, env.newId, { stack, variables }, stackKey(stack));
+  });
+}
+
+const remove = (
+  { store, env }: VariablesContext,
+  { stack, names }: RemoveVariablesRequest,
+): Promise<void> =>
+  store.update((tx) => {
+    const stored = variablesOf(tx, stack);
+    const [unknown] = new Set(names).difference(new Set(stored.map(({ name }) => name)));
+    if (unknown !== undefined)
+      throw new RpcError(Code.NOT_FOUND, `stack ${stack} has no variable ${unknown}`);
+    const variables = stored.filter(({ name }) => !names.includes(name));
+    if (variables.length === 0) VARIABLES.remove(tx, stackKey(stack));
+    else VARIABLES.put(tx, env.newId, { stack, variables }, stackKey(stack));
+  });
+
+export function variablesService(context: VariablesContext): Implementation {
+  const read = (stack: string) => context.store.view((view) => variablesOf(view, stack));
+  return implement('Variables', {
+    ListVariables: ({ stack }) => ({
+      variables: read(stack).map((variable) => ({ ...variable, value: '' })),
+    }),
+    GetVariables: ({ stack }) => ({ variables: read(stack) }),
+    SetVariables: async (request, caller, call) => {
+      await set(context, { ...request, author: authorOf(caller, call) ?? request.author });
+      return {};
+    },
+    RemoveVariables: async (request) => {
+      await remove(context, request);
+      return {};
+    },
+  });
+}

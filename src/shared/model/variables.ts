@@ -1,0 +1,16 @@
+/** Which variables the cluster can store for a stack. */
+
+/** Of a stack's names, values and authors together. */
+export const VARIABLES_BYTES_MAX: number = 256 * 1024;
+
+/** These select the stack and its files, so they are needed before the cluster is known. */
+export const isComposeSetting = (name: string): boolean => name.startsWith('COMPOSE_');
+
+/** Why the variable cannot be stored. An invalid name is not quoted, because it may contain a value. */
+export function variableProblem(name: string, value: string): string | undefined {
+  if (!/^(?!#)[^\s=\p{C}]+$/u.test(name))
+    return 'a name must not be empty, begin with #, or contain =, spaces or control characters';
+  if (isComposeSetting(name))
+    return `${name} is a setting of Compose; keep it in .env or in the shell`;
+  return value.includes('\0') ? `the value of ${name} contains a NUL character` : undefined;
+}
