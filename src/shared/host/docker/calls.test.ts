@@ -25,4 +25,9 @@ test('a call whose time is up names the engine', async () => {
     call(() => docker.getVolume('data').inspect({ abortSignal: AbortSignal.timeout(50) })),
     { message: 'Docker Engine did not respond in time' },
   );
+  // A signal that has expired before the request throws its own reason.
+  await assert.rejects(
+    call(() => Promise.reject(new DOMException('aborted', 'TimeoutError'))),
+    { message: 'Docker Engine did not respond in time' },
+  );
 });

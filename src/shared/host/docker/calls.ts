@@ -87,7 +87,7 @@ export function engineError(error: unknown): unknown {
     });
   }
   // Node's own message for an expired signal is only "The operation was aborted".
-  if (error.cause instanceof Error && error.cause.name === 'TimeoutError')
+  if ([error, error.cause].some((each) => each instanceof Error && each.name === 'TimeoutError'))
     return new Error('Docker Engine did not respond in time', { cause: error });
   return error;
 }
