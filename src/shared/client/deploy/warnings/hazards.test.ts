@@ -68,7 +68,9 @@ test('[OWN5] a renamed service with a bind mount is created when the old tasks h
     const control: Cluster['control'] = {
       ...cluster.control,
       ListTasks: async (request) => {
-        counts.push((await cluster.control.ListServices({})).services.length);
+        const now = (await cluster.control.ListServices({})).services;
+        // The order of stops is read while the old service still exists.
+        if (now.length !== 1 || now[0]?.id !== task.serviceId) counts.push(now.length);
         if (counts.length === 2) await store.update((tx) => tx.tasks.remove('READY'));
         return cluster.control.ListTasks(request);
       },
