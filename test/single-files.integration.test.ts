@@ -70,6 +70,7 @@ async function open(t: TestContext, { refusesDangers = true } = {}) {
         'shop',
         { 'compose-file': [path], profile: [], strict: false },
         terminal,
+        { cluster: () => assert.fail(), fetch: 'always' },
       );
       const flags = {
         prune: false,

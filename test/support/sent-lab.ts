@@ -151,6 +151,7 @@ function checkout(lab: Lab, directory: string) {
           'shop',
           { 'compose-file': [file], profile: [], strict: false },
           terminal,
+          { cluster: () => assert.fail(), fetch: 'always' },
         );
         return (await planStack(cluster, written, FLAGS, terminal)).plan;
       }),

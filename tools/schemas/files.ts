@@ -4,7 +4,7 @@ import { DIRECT_KEYS } from '../../src/shared/stack/compose/direct-keys.ts';
 import { LOWERED_OWN_KEYS } from '../../src/shared/stack/compose/keys.ts';
 import { CLUSTER, NO_BACKUP, SERVICE, STACK_DATA, VOLUME } from '../../src/shared/stack/schema.ts';
 import { type JsonSchema, keysSchema } from '../../src/shared/stack/source/json-schema.ts';
-import { text } from '../../src/shared/stack/source/shapes.ts';
+import { text, word } from '../../src/shared/stack/source/shapes.ts';
 
 const OWN = 'x-skein';
 
@@ -12,6 +12,7 @@ const stack = keysSchema({
   ...STACK_DATA.parts,
   backup: { schema: { anyOf: [STACK_DATA.parts.backup.schema, NO_BACKUP.schema] } },
   context: text(),
+  variables: word('cluster'),
   manager: CLUSTER.parts.manager,
   workers: CLUSTER.parts.workers,
 });

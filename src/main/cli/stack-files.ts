@@ -9,10 +9,11 @@ import {
   stackOf,
 } from '../../shared/stack/compose/compose-file.ts';
 import { fileKind } from '../../shared/stack/compose/kind.ts';
+import { readersOfDotEnv } from '../../shared/stack/compose/project/variables-key.ts';
 import type { Source } from '../../shared/stack/compose/project/project.ts';
 import { type BuildFlags, scopeOf } from './images/flags.ts';
 import { machine } from './machine.ts';
-import { Outside, type RelativeBinds } from '../../shared/stack/outside.ts';
+import { type FileContext, Outside, type RelativeBinds } from '../../shared/stack/outside.ts';
 import { ConfigError, noteLines, problemLines } from '../../shared/stack/problems.ts';
 import { FILE_BYTES_MAX } from '../../shared/stack/source/limits.ts';
 import { printFileNotes } from './deploy/brief-plan.ts';
@@ -25,6 +26,13 @@ import {
   type ProjectFlags,
   projectFlags,
 } from './project.ts';
+import { namesText } from './present/plan.ts';
+import {
+  type Fetched,
+  type Reading,
+  readWithVariables,
+  requireComparable,
+} from './project-variables.ts';
 
 const STANDARD_INPUT = '-';
 
@@ -106,12 +114,19 @@ export function projectSources(
 
 const keyOf = (paths: readonly string[]): string => paths.map((path) => resolve(path)).join('\n');
 
+type ProjectStack = DesiredCluster &
+  Record<'relativeBinds' | 'pwdBinds', RelativeBinds> & {
+    /** The stored variables, if the files use them. */
+    readonly fetched?: Fetched;
+  };
+
 /** Loads the desired stack, and warns of ignored keys. @throws CommandError with all errors */
 export async function desiredStack(
   name: string | undefined,
   flags: FileFlags & BuildFlags & { readonly strict: boolean },
   terminal: Terminal,
-): Promise<DesiredCluster & Record<'relativeBinds' | 'pwdBinds', RelativeBinds>> {
+  variables: Pick<Reading, 'cluster' | 'fetch'>,
+): Promise<ProjectStack> {
   const sources = await projectSources(composeFiles(flags), flags, terminal);
   for (const { path, bytes } of sources) {
     // Detect the kind by content alone, not by the file's name.
@@ -121,23 +136,44 @@ export async function desiredStack(
       `${path} is a cluster file; convert it to a Compose file first: ${method}`,
     );
   }
-  const desired = whole(name === undefined ? sources[0].path : `stack ${name}`, () => {
-    const options = {
-      ...(name !== undefined && { name }),
-      profiles: flags.profile,
-      targets: flags.targets ?? [],
-      builds: scopeOf(flags),
-    };
-    const loaded = loadComposeFiles(sources, projectContext(flags), options);
-    const { relativeBinds, pwdBinds } = loaded.outside;
-    return { ...stackOf(loaded), relativeBinds, pwdBinds };
-  });
+  const options = {
+    ...(name !== undefined && { name }),
+    profiles: flags.profile,
+    targets: flags.targets ?? [],
+    builds: scopeOf(flags),
+  };
+  const around = projectContext(flags);
+  const { result, fetched } = await wholeProject(
+    name === undefined ? sources[0].path : `stack ${name}`,
+    { ...variables, sources, around, name },
+    (context) => {
+      const loaded = loadComposeFiles(sources, context, options);
+      return { ...loaded, desired: stackOf(loaded) };
+    },
+  );
+  const { desired, outside, active } = result;
+  if (fetched !== undefined) requireComparable(desired, fetched.stored);
   const notes = problemLines(desired.notes);
   if (flags.strict && notes.length > 0) {
     throw new CommandError(['--strict: the files contain keys that have no effect', ...notes]);
   }
   printFileNotes(terminal, noteLines(desired.notes));
-  return desired;
+  if (fetched === undefined && around.envFiles?.some((path) => outside.isDotEnv(path)) === false)
+    terminal.err(dotEnvWarning(readersOfDotEnv(active, outside)));
+  const { relativeBinds, pwdBinds } = outside;
+  return { ...desired, relativeBinds, pwdBinds, ...(fetched && { fetched }) };
+}
+
+const dotEnvWarning = (services: readonly string[]): string =>
+  services.length === 0
+    ? ''
+    : `Warning: --env-file does not replace "env_file: .env", so the values of .env go to ${namesText(services)}. ` +
+      'To give each stack its own, see "skein env import --help"\n';
+
+/** Says where the variables are from, if they are not from `.env`. */
+export function printVariables(terminal: Terminal, { fetched }: ProjectStack): void {
+  if (fetched !== undefined)
+    terminal.err(`Variables: ${fetched.count} from the cluster; .env is not used\n`);
 }
 
 export async function projectSummary(
@@ -177,12 +213,29 @@ export function intendedProject(flags: ProjectFlags): ProjectSummary | undefined
   );
 }
 
+const invalid = (name: string, error: unknown): unknown =>
+  error instanceof ConfigError
+    ? new CommandError([`${name} is invalid`, ...error.message.split('\n')])
+    : error;
+
 /** @throws CommandError if `read` finds errors in this stack's files */
 export function whole<T>(name: string, read: () => T): T {
   try {
     return read();
   } catch (error) {
-    if (!(error instanceof ConfigError)) throw error;
-    throw new CommandError([`${name} is invalid`, ...error.message.split('\n')]);
+    throw invalid(name, error);
+  }
+}
+
+/** Like `whole`, for files that may use stored variables. */
+export async function wholeProject<T>(
+  name: string,
+  project: Reading,
+  read: (around: FileContext) => T,
+): Promise<{ readonly result: T; readonly fetched?: Fetched }> {
+  try {
+    return await readWithVariables(project, read);
+  } catch (error) {
+    throw invalid(name, error);
   }
 }

@@ -381,7 +381,10 @@ test('nodes on the engine that builds get a tag, and nothing is sent', async (t)
   const { docker, store, socket, write } = await setUp(t);
   const terminal = new FakeTerminal();
   const files = { 'compose-file': [write(WEB)], profile: [], strict: true };
-  const { services, builds = [] } = await desiredStack('shop', files, terminal);
+  const { services, builds = [] } = await desiredStack('shop', files, terminal, {
+    cluster: () => assert.fail(),
+    fetch: 'always',
+  });
   const options = { terminal, flags: {}, isQuiet: true, sharesEngine: true };
   const image = async (): Promise<string> => {
     const specs = await withCluster(socket.path, (cluster) =>

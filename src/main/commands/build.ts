@@ -1,8 +1,9 @@
 /** `skein build`. */
-import { Command, Flags } from '@oclif/core';
+import { Flags } from '@oclif/core';
 import type { Build } from '../../shared/stack/build.ts';
 import { readBuilds } from '../../shared/stack/compose/compose-file.ts';
 import { problemLines } from '../../shared/stack/problems.ts';
+import { ClientCommand } from '../cli/base-commands/client-command.ts';
 import { CommandError, ExitCode } from '../cli/command-error.ts';
 import { Builder, tagsOf } from '../cli/images/builder.ts';
 import { platformFlag } from '../cli/images/flags.ts';
@@ -10,8 +11,7 @@ import { Origins } from '../cli/images/origins.ts';
 import { parsePlatform } from '../cli/images/platforms.ts';
 import { composeFiles, projectContext } from '../cli/project.ts';
 import { waitFlags } from '../cli/service/flags.ts';
-import { stackFileFlags, stackSources, whole } from '../cli/stack-files.ts';
-import { processTerminal, type Terminal } from '../cli/terminal/terminal.ts';
+import { stackFileFlags, stackSources, wholeProject } from '../cli/stack-files.ts';
 
 function selected(builds: readonly Build[], names: readonly string[]): readonly Build[] {
   if (builds.length === 0) throw new CommandError('cannot build: no service has a "build" key');
@@ -30,11 +30,11 @@ function withValue(arg: string): readonly string[] {
   return process.env[arg] === undefined ? [] : [`${arg}=${process.env[arg]}`];
 }
 
-export class BuildCommand extends Command {
+export class BuildCommand extends ClientCommand {
   static override summary = 'Build the images of Compose services';
   static override description =
     'Runs "docker build" for each service that has a "build" key, and prints the name of each ' +
-    'image. It needs no cluster. "skein up" and "skein stack deploy" build by themselves.';
+    'image. It needs a cluster only if a build uses a stored variable. "skein up" and "skein stack deploy" build by themselves.';
   static override examples = [
     '<%= config.bin %> <%= command.id %>',
     '<%= config.bin %> <%= command.id %> -c compose.yaml --pull --platform linux/amd64 web',
@@ -63,7 +63,7 @@ export class BuildCommand extends Command {
     quiet: waitFlags.quiet,
   };
 
-  terminal: Terminal = processTerminal();
+  protected override readonly scope = 'later';
 
   async run(): Promise<void> {
     const { argv, flags } = await this.parse(BuildCommand);
@@ -73,8 +73,11 @@ export class BuildCommand extends Command {
       ...(flags.stack !== undefined && { name: flags.stack }),
       profiles: flags.profile,
     };
-    const written = whole(sources[0].path, () =>
-      readBuilds(sources, projectContext(flags), options),
+    const cluster = (ofFile?: string) => this.selectCluster(ofFile);
+    const { result: written } = await wholeProject(
+      sources[0].path,
+      { sources, around: projectContext(flags), name: flags.stack, cluster, fetch: 'needed' },
+      (around) => readBuilds(sources, around, options),
     );
     for (const line of problemLines(written.notes)) terminal.err(`${line}\n`);
     const args = (flags['build-arg'] ?? []).flatMap(withValue);
@@ -92,15 +95,11 @@ export class BuildCommand extends Command {
     for (const build of selected(builds, argv.map(String))) {
       const lists = [flags.platform, build.platforms, [build.platform ?? []].flat()];
       const platforms = (lists.find((list) => list.length > 0) ?? []).map(parsePlatform);
-      if (flags.push && build.hasImageKey) this.#print(await builder.publish(build, platforms));
+      if (flags.push && build.hasImageKey) this.print(await builder.publish(build, platforms));
       else {
         await origins.recording(build, () => builder.build(build, platforms));
-        for (const tag of tagsOf(build, platforms)) this.#print(tag);
+        for (const tag of tagsOf(build, platforms)) this.print(tag);
       }
     }
-  }
-
-  #print(line: string): void {
-    this.terminal.out(`${line}\n`);
   }
 }

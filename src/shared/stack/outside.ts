@@ -1,6 +1,7 @@
 /** What a stack file refers to outside itself: other files, and variables. */
 import { dirname, join, relative, resolve, sep } from 'node:path';
 import { whyOf } from '../kit/why.ts';
+import { isComposeSetting } from '../model/variables.ts';
 import { SyntaxProblem } from '../spec/syntax/problem.ts';
 import type { Mount } from '../wire/gen/types.ts';
 import { ConfigError } from './problems.ts';
@@ -11,6 +12,7 @@ import type { Variables } from './source/interpolation.ts';
 import { Budget, FILE_BYTES_MAX, FILE_TOO_LARGE } from './source/limits.ts';
 import { isNames } from './source/shapes.ts';
 import type { SourcePosition, Problem } from './source/tree.ts';
+import type { LocalValue, StoredVariables } from './stored-variables.ts';
 import { UnsetPlaces } from './unset.ts';
 import { VariableUses } from './variable-uses.ts';
 
@@ -21,6 +23,8 @@ export type FileContext = {
   readonly environment: Readonly<Record<string, string | undefined>>;
   /** The absolute paths of files that replace `.env`. A later file overrides an earlier one. */
   readonly envFiles?: readonly string[];
+  /** For files with `x-skein.variables: cluster`, which are otherwise refused. With `ignored` they read `.env`. */
+  readonly stored?: StoredVariables | 'ignored';
 };
 
 /** An `env_file` or `label_file` of a service. */
@@ -45,6 +49,9 @@ export type RelativeBinds = ReadonlyMap<string, string>;
 
 export const bindKey = ({ source, target }: Mount): string => JSON.stringify([source, target]);
 
+/** The error of a text that needs a stored value, before those are fetched. */
+export const NOT_FETCHED = 'this value depends on the stored variables';
+
 export class Outside {
   readonly #path: string;
   readonly #around: FileContext;
@@ -60,6 +67,8 @@ export class Outside {
   /** The same for sources that start with `$PWD`. */
   readonly pwdBinds = new Map<string, string>();
   #usedPwd: string | undefined;
+  /** Set if they replace `.env`. */
+  #stored: StoredVariables | undefined;
 
   /**
    * @param path the file from which relative paths are resolved
@@ -77,8 +86,72 @@ export class Outside {
   readonly #ofProcess: Lookup = (name) =>
     Object.hasOwn(this.#around.environment, name) ? this.#around.environment[name] : undefined;
 
-  /** A variable of this process, or of the `.env` beside the file, which is read on first use. */
-  readonly valueOf: Lookup = (name) => this.#ofProcess(name) ?? this.#ownDotEnv().get(name);
+  /** A variable of this process, of the `.env` beside the file, which is read on first use, or a stored one. */
+  readonly valueOf: Lookup = (name) => {
+    const local = this.#local(name);
+    return this.#stored === undefined ? local?.value : this.#stored.valueOf(name, local);
+  };
+
+  #local(name: string): LocalValue | undefined {
+    const ofProcess = this.#ofProcess(name);
+    if (ofProcess !== undefined) return { value: ofProcess, from: 'shell' };
+    const value = this.#ownDotEnv().get(name);
+    return value === undefined || this.#isReplaced(name) ? undefined : { value, from: 'env-file' };
+  }
+
+  /** Whether the stored variables replace what `#ownDotEnv` has for the name. */
+  #isReplaced(name: string): boolean {
+    const isOfDotEnv = this.#around.envFiles === undefined;
+    return this.#stored !== undefined && isOfDotEnv && !isComposeSetting(name);
+  }
+
+  /** Lets the stored variables replace `.env`. False if the caller cannot supply them. */
+  useStored(): boolean {
+    const { stored } = this.#around;
+    if (typeof stored !== 'object') return stored === 'ignored';
+    stored.isRequested = true;
+    this.#stored = stored;
+    return true;
+  }
+
+  /** Notes that a variable selects the stack or its cluster. False if its only value is in `.env` or stored. */
+  selectsWith(name: string): boolean {
+    if (this.#stored === undefined) return true;
+    this.#stored.selecting.add(name);
+    const isElsewhere = this.#stored.has(name) || this.#ownDotEnv().has(name);
+    return this.#local(name) !== undefined || !isElsewhere;
+  }
+
+  /**
+   * For the texts of a Compose file. One that needs a stored value fails with `NOT_FETCHED` until those are fetched,
+   * which matters only if the command uses that text.
+   */
+  deferring(lookup: Lookup): Lookup {
+    const stored = this.#stored;
+    if (stored === undefined) return lookup;
+    return (name) => {
+      if (stored.awaits(name) && this.#local(name) === undefined)
+        throw new SyntaxProblem(NOT_FETCHED);
+      return lookup(name);
+    };
+  }
+
+  /** Notes that the command uses a text that has failed with `NOT_FETCHED`. */
+  needStored(): void {
+    if (this.#stored !== undefined) this.#stored.isNeeded = true;
+  }
+
+  isDotEnv(name: string): boolean {
+    return this.pathOf(name) === this.pathOf('.env');
+  }
+
+  /** The file on this machine may have the values of another stack. */
+  #refuseDotEnv(name: string): void {
+    if (this.#stored === undefined || !this.isDotEnv(name)) return;
+    throw new SyntaxProblem(
+      'cannot use the file .env: the stored variables replace it; pass them with "env_file: .env"',
+    );
+  }
 
   readonly isSetHere = (name: string): boolean => this.#ofProcess(name) !== undefined;
 
@@ -108,6 +181,19 @@ export class Outside {
           `use \${${name}:-default}; for the literal text, use $\${${name}}`,
       );
     }
+    if (this.#stored !== undefined && this.#dotEnv !== undefined) {
+      throw new SyntaxProblem(
+        `the variable ${name} is neither stored nor set; store it with "skein env set ${name}", ` +
+          `or write \${${name}:-} if it may be empty`,
+      );
+    }
+    if (this.#stored !== undefined) {
+      // Of `.env`, only Compose's own settings are used.
+      if (this.#around.envFiles === undefined) return '';
+      throw new SyntaxProblem(
+        `the variable ${name} is not set; an --env-file cannot use stored variables`,
+      );
+    }
     this.unset.add(place, name);
     if (!this.#reportedUnset.has(name)) {
       const text =
@@ -124,12 +210,9 @@ export class Outside {
    * @throws SyntaxProblem if it cannot be read
    */
   file(name: string, place: SourcePosition): Uint8Array {
+    this.#refuseDotEnv(name);
     const bytes = this.#read(name, place, []);
     return bytes ?? new Uint8Array();
-  }
-
-  #fileIfThere(name: string, place: SourcePosition): Uint8Array | undefined {
-    return this.#read(name, place, ['ENOENT', 'EISDIR']);
   }
 
   /** Undefined if reading fails with one of the `tolerated` codes. */
@@ -157,6 +240,7 @@ export class Outside {
 
   /** Resolves the source of a relative bind mount, and notes it in `relativeBinds`. */
   bind(written: Mount): Mount {
+    this.#refuseDotEnv(written.source);
     const mount = { ...written, source: this.pathOf(written.source) };
     const start = written.source.startsWith('~') ? '~' : '.';
     this.relativeBinds.set(bindKey(mount), this.#nameOf(mount.source, start));
@@ -197,11 +281,24 @@ export class Outside {
    * @throws SyntaxProblem if it cannot be read
    */
   variablesIn(
+    file: VariableFile,
+    place: SourcePosition,
+    scope: Scope = { first: NO_VARIABLES, last: this.valueOf },
+  ): ReadonlyMap<string, string> {
+    if (this.#stored === undefined || !this.isDotEnv(file.path))
+      return this.#parse(file, place, scope);
+    const values = this.#stored.all(this.#around.envFiles ? this.#ownDotEnv() : new Map());
+    for (const value of values.values())
+      this.budget.spend(place, { values: 1, text: value.length });
+    return values;
+  }
+
+  #parse(
     { path: name, isRequired, isRaw }: VariableFile,
     place: SourcePosition,
-    { first, last }: Scope = { first: NO_VARIABLES, last: this.valueOf },
+    { first, last }: Scope,
   ): ReadonlyMap<string, string> {
-    const bytes = isRequired ? this.file(name, place) : this.#fileIfThere(name, place);
+    const bytes = this.#read(name, place, isRequired ? [] : ['ENOENT', 'EISDIR']);
     if (bytes === undefined) {
       this.unset.add(place, name);
       return new Map();
@@ -214,6 +311,7 @@ export class Outside {
     const variablesAt = (at: SourcePosition, own: Lookup): Variables =>
       this.variablesAt(at, (key) => first(key) ?? own(key) ?? last(key));
     const onValue = (key: string, value: string, at: SourcePosition): void => {
+      if (this.#dotEnv === undefined && this.#isReplaced(key)) return;
       this.unset.define(key, value, at);
       this.uses.define(key, value, at);
     };
@@ -238,7 +336,7 @@ export class Outside {
     for (const path of envFiles ?? ['.env']) {
       const file = { path, isRequired: envFiles !== undefined, isRaw: false };
       try {
-        for (const [name, value] of this.variablesIn(file, place, { first, last }))
+        for (const [name, value] of this.#parse(file, place, { first, last }))
           values.set(name, value);
       } catch (error) {
         if (!(error instanceof SyntaxProblem)) throw error;

@@ -1,19 +1,13 @@
 /** What the commands of `skein env` share: their stack, and storing values. */
-import { Flags } from '@oclif/core';
 import { readVariables } from '../../../shared/client/variables.ts';
 import { confirm } from '../confirm.ts';
 import { withCluster } from '../connection.ts';
+import { stackFlag } from '../flags/arguments.ts';
 import { localAuthor } from '../local-author.ts';
 import { projectFlags } from '../project.ts';
 import { ProjectCommand, type StackSelection } from './project-command.ts';
 
-export const variablesFlags = {
-  ...projectFlags,
-  stack: Flags.string({
-    description:
-      "Name of the stack (default: COMPOSE_PROJECT_NAME, the Compose file's name key, or its directory)",
-  }),
-};
+export const variablesFlags = { ...projectFlags, stack: stackFlag };
 
 export const variablesText = (count: number): string =>
   count === 1 ? '1 variable' : `${count} variables`;

@@ -21,6 +21,7 @@ import { builtImageOf } from '../images/run-image.ts';
 import { withInterruptibleLock } from '../deploy/interruptible-lock.ts';
 import { namesText } from '../present/plan.ts';
 import type { ProjectFlags } from '../project.ts';
+import { requireUnchanged } from '../project-variables.ts';
 import { desiredStack } from '../stack-files.ts';
 import { planStack, preparedStack } from '../deploy/stack-plan.ts';
 import { LockedStack, lockOptions } from '../deploy/stack-release.ts';
@@ -105,7 +106,8 @@ export class FileRun {
   #read(): Promise<Files> {
     const { key, stored } = this.#target;
     const flags = { ...this.#flags, profile: [], targets: [key], strict: false };
-    return desiredStack(stored && stackOf(stored), flags, this.#terminal);
+    const variables = { cluster: this.#cluster, fetch: 'always' } as const;
+    return desiredStack(stored && stackOf(stored), flags, this.#terminal, variables);
   }
 
   /** The files, or why they cannot replace the deployed settings. A build needs less of them than a deploy. */
@@ -194,6 +196,7 @@ export class FileRun {
         { ...PLAN_FLAGS, ...this.#flags, signal: lock.signal },
         terminal,
       );
+      await requireUnchanged(cluster, stack, files.fetched);
       const replan = () => planDeploy(cluster, planned.desired);
       await new LockedStack(cluster, lock, flags, terminal).deploy({ ...planned, replan }, false);
     });

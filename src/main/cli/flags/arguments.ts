@@ -1,15 +1,16 @@
 /** Arguments of commands, and where a command's own flags end. */
-import { Args } from '@oclif/core';
+import { Args, Flags } from '@oclif/core';
 
 /** An argument that must be there. It is never read from standard input, which may be meant for us. */
 export const argument = (description: string) =>
   Args.string({ description, required: true, ignoreStdin: true });
 
-export const stackArgument = Args.string({
-  description:
-    "Name of the stack (default: COMPOSE_PROJECT_NAME, the Compose file's name key, or its directory)",
-  ignoreStdin: true,
-});
+const STACK =
+  "Name of the stack (default: COMPOSE_PROJECT_NAME, the Compose file's name key, or its directory)";
+
+export const stackArgument = Args.string({ description: STACK, ignoreStdin: true });
+
+export const stackFlag = Flags.string({ description: STACK });
 
 type FlagShape = { readonly type: string; readonly char?: string | undefined };
 

@@ -8,7 +8,7 @@ import type { Service } from '../../../shared/wire/gen/objects.ts';
 import type { CreateRunRequest } from '../../../shared/wire/gen/runs.ts';
 import { CommandError } from '../command-error.ts';
 import { composeFiles, projectContext, type ProjectFlags } from '../project.ts';
-import { projectSources, whole } from '../stack-files.ts';
+import { projectSources, wholeProject } from '../stack-files.ts';
 import type { Terminal } from '../terminal/terminal.ts';
 import { builtSpecs } from './stack-images.ts';
 
@@ -22,9 +22,12 @@ export async function builtImageOf(
   const stack = stackOf(service);
   const sources = await projectSources(composeFiles(files), files, terminal);
   const options = { ...(stack !== undefined && { name: stack }), profiles: [] };
-  const { builds, notes, images } = whole(sources[0].path, () =>
-    readBuilds(sources, projectContext(files), options),
+  const { result } = await wholeProject(
+    sources[0].path,
+    { sources, around: projectContext(files), name: stack, cluster, fetch: 'needed' },
+    (around) => readBuilds(sources, around, options),
   );
+  const { builds, notes, images } = result;
   for (const line of problemLines(notes)) terminal.err(`${line}\n`);
   // Another service may build the image that this one names.
   const image = images.get(name) ?? containerOf(service.spec).image;

@@ -71,7 +71,10 @@ async function open(t: TestContext) {
       write('compose.yaml', text);
       const terminal = new FakeTerminal();
       const files = { 'compose-file': [pathOf('compose.yaml')], profile: [], strict: false };
-      const written = await desiredStack('shop', files, terminal);
+      const written = await desiredStack('shop', files, terminal, {
+        cluster: () => assert.fail(),
+        fetch: 'always',
+      });
       const flags = { prune: false, 'resolve-image': 'never', 'dry-run': false, isRemote } as const;
       return withCluster(socket.path, async (cluster) => {
         const limited = await limitedTo(cluster, written, only);

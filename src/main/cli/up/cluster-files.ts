@@ -70,7 +70,7 @@ export function desiredCluster(
   builds?: BuildScope,
 ): DesiredCluster {
   try {
-    return readDesired(sources, machine, kind, builds);
+    return readDesired(sources, { ...machine, stored: 'ignored' }, kind, builds);
   } catch (error) {
     if (error instanceof ConfigError)
       throw new CommandError([`${path} is invalid`, ...error.message.split('\n')]);

@@ -1,18 +1,19 @@
 /** `skein stack config`. */
-import { Command, Flags } from '@oclif/core';
+import { Flags } from '@oclif/core';
+import { ClientCommand } from '../../cli/base-commands/client-command.ts';
 import { CommandError } from '../../cli/command-error.ts';
-import { stackFileFlags, projectSources, whole } from '../../cli/stack-files.ts';
-import { processTerminal, type Terminal } from '../../cli/terminal/terminal.ts';
+import { stackFlag } from '../../cli/flags/arguments.ts';
+import { stackFileFlags, projectSources, wholeProject } from '../../cli/stack-files.ts';
 import { wholeFile } from '../../../shared/stack/compose/whole-file.ts';
 import { composeFiles, projectContext } from '../../cli/project.ts';
 import { problemLines } from '../../../shared/stack/problems.ts';
 
-export class StackConfigCommand extends Command {
+export class StackConfigCommand extends ClientCommand {
   static override summary = 'Merge Compose files, interpolate their variables and print the result';
   static override description =
     'Resolves include, extends, env_file and label_file, and makes paths absolute. Problems that stack deploy ' +
     'would report are printed to standard error. A cluster file is converted to an equivalent Compose file, ' +
-    'with its variables as they are written.';
+    'with its variables as they are written. It needs a cluster only if the files use a stored variable.';
 
   static override examples = [
     '<%= config.bin %> <%= command.id %> -c compose.yaml -c compose.production.yaml',
@@ -21,23 +22,29 @@ export class StackConfigCommand extends Command {
 
   static override flags = {
     ...stackFileFlags,
+    stack: stackFlag,
     'skip-interpolation': Flags.boolean({ description: 'Do not interpolate variables' }),
   };
 
-  terminal: Terminal = processTerminal();
+  protected override readonly scope = 'later';
 
   async run(): Promise<void> {
     const { flags } = await this.parse(StackConfigCommand);
     const paths = composeFiles(flags);
     const sources = await projectSources(paths, flags, this.terminal);
     const options = {
+      ...(flags.stack !== undefined && { name: flags.stack }),
       profiles: flags.profile,
       keepsVariables: flags['skip-interpolation'],
     };
     const names = paths.join(', ');
-    const { text, warnings, isInvalid } = whole(names, () =>
-      wholeFile(sources, projectContext(flags), options),
+    const cluster = (ofFile?: string) => this.selectCluster(ofFile);
+    const { result } = await wholeProject(
+      names,
+      { sources, around: projectContext(flags), name: flags.stack, cluster, fetch: 'needed' },
+      (around) => wholeFile(sources, around, options),
     );
+    const { text, warnings, isInvalid } = result;
     for (const line of problemLines(warnings)) this.terminal.err(`${line}\n`);
     this.terminal.out(text);
     if (isInvalid === true) throw new CommandError(`${names} is invalid`);

@@ -27,10 +27,16 @@ import { withInterruptibleLock } from '../../cli/deploy/interruptible-lock.ts';
 import { planOf } from '../../cli/present/plan.ts';
 import { releaseText } from '../../cli/present/releases.ts';
 import { composeFiles, type ProjectFlags } from '../../cli/project.ts';
+import { requireUnchanged } from '../../cli/project-variables.ts';
 import { imagesFromFlag, promotedRelease, withImagesOf } from '../../cli/deploy/promotion.ts';
 import { resolveImageFlag } from '../../cli/service/image-digests.ts';
 import { withLogins } from '../../cli/service/registry-auth.ts';
-import { desiredStack, desiredStackFlags, intendedProject } from '../../cli/stack-files.ts';
+import {
+  desiredStack,
+  desiredStackFlags,
+  intendedProject,
+  printVariables,
+} from '../../cli/stack-files.ts';
 import { planStack } from '../../cli/deploy/stack-plan.ts';
 import { LockedStack, lockOptions, releaseFlags } from '../../cli/deploy/stack-release.ts';
 
@@ -86,13 +92,17 @@ export class StackDeployCommand extends ClientCommand {
     const { terminal } = this;
     const options = lockOptions(terminal, flags);
     const paths = composeFiles(flags);
-    const written = await desiredStack(args.name, flags, terminal);
+    const written = await desiredStack(args.name, flags, terminal, {
+      cluster: (ofFile) => this.selection(ofFile),
+      fetch: flags['dry-run'] ? 'names' : 'always',
+    });
     const stack = written.owner.value;
     this.#target = { ...this.#target, stack };
     if (args.name === undefined || flags['compose-file'] === undefined) {
       terminal.err(`Stack: ${stack} (${paths.join(', ')})\n`);
     }
     const selection = await this.selectCluster(written.context);
+    printVariables(terminal, written);
     this.#findSelected = () => Promise.resolve({ socket: selection.socket, stack });
     const planFlags = { ...flags, isRemote: selection.addresses.length > 0 };
     const services = flags['with-registry-auth']
@@ -136,6 +146,7 @@ export class StackDeployCommand extends ClientCommand {
             );
           }
           const planned = await resuming(cluster, () => prepare(cluster, lock.signal), lock);
+          await resuming(cluster, () => requireUnchanged(cluster, stack, written.fetched), lock);
           await new LockedStack(cluster, lock, flags, terminal).deploy(planned, flags.atomic);
         },
       );

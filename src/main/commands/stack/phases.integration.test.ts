@@ -263,7 +263,10 @@ async function withChangedSource(stack: string, text: string) {
     'dry-run': false,
     isRemote: true,
   } as const;
-  const written = await desiredStack(stack, files, terminal);
+  const written = await desiredStack(stack, files, terminal, {
+    cluster: () => assert.fail(),
+    fetch: 'always',
+  });
   const { plan } = await withCluster(socket, (remote) =>
     planStack(remote, written, flags, terminal),
   );

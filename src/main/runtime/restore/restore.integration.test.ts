@@ -79,6 +79,8 @@ describe('restore', () => {
     using channel = new Channel({ to: 'socket', path: `${scratch('lost')}.sock` });
     const spec = { annotations: { name: 'kept' }, data: Buffer.from('hush') };
     await channel.service('Control').CreateSecret({ spec });
+    const variables = [{ name: 'PASSWORD', value: 'hush' }];
+    await channel.service('Variables').SetVariables({ stack: 'shop', variables });
     webhook = await Webhook.start();
     await channel.service('Alerts').AddAlert({ name: 'team', url: webhook.url('/team') });
     const loose = { name: 'data', mode: VolumeMode.LOOSE, state: VolumeRecordState.BOUND };
@@ -100,6 +102,18 @@ describe('restore', () => {
   });
   after(() => webhook[Symbol.dispose]());
   after(() => rm(directory, { recursive: true }));
+
+  test('[ENV3] it has the stored variables', async (t) => {
+    const stateDir = scratch('with-variables');
+    using file = new BackupFile(backup);
+    await restore({ file, stateDir, availability: NodeSpecAvailability.DRAIN, env: realEnv });
+    const node = await startIn(stateDir);
+    t.after(() => node.stop());
+    await node.ready;
+    using channel = new Channel({ to: 'socket', path: `${stateDir}.sock` });
+    const { variables } = await channel.service('Variables').GetVariables({ stack: 'shop' });
+    assert.partialDeepStrictEqual(variables, [{ name: 'PASSWORD', value: 'hush' }]);
+  });
 
   test('[ALR17] it lists that it sends no heartbeats, and is resumed without a backup target', async (t) => {
     const stateDir = scratch('test-copy');

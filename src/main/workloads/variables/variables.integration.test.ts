@@ -8,6 +8,7 @@ import { filesContaining } from '../../../../test/support/files-containing.ts';
 import { Nodes, STEADY_LEADER, TIMEOUT_MS } from '../../../../test/support/nodes.ts';
 import { until } from '../../../../test/support/until.ts';
 import { TOKEN_ROLES } from '../../../shared/model/tokens.ts';
+import { containerOf } from '../../../shared/spec/edit.ts';
 import { NodeRole } from '../../../shared/wire/gen/types.ts';
 import { Code, connect, createToken, RpcError } from '../../api.ts';
 import { FakeTerminal } from '../../cli/testing/control-socket.ts';
@@ -15,6 +16,17 @@ import { Channel } from '../../cluster/rpc/client.ts';
 import { openProject } from '../../commands/testing/stack-project.ts';
 
 const SECRET = 'a-value-to-keep-secret';
+const NO_RESOLVING = '--resolve-image=never';
+const FILE = `
+name: shop
+x-skein: { variables: cluster }
+services:
+  web:
+    image: app
+    env_file: .env
+    environment: { URL: 'db://\${KEY}' }
+    configs: [settings]
+configs: { settings: { content: 'key=\${KEY}' } }`;
 
 const isAllowed = (call: Promise<unknown>): Promise<boolean> =>
   call.then(
@@ -134,6 +146,56 @@ test('stored variables', async (t) => {
     const winner = results.findIndex(({ status }) => status === 'fulfilled');
     assert.equal(results[1 - winner]?.status, 'rejected');
     assert.match(await exported('busy'), new RegExp(`^E=${winner}$`, 'm'));
+  });
+
+  await t.test("[ENV15] a deployer deploys them, and a viewer's diff compares names", async () => {
+    await using ci = await openProject(await socketOf('deployer-shop'));
+    await using viewer = await openProject(await socketOf('viewer-shop'));
+    const diff = async (text: string) =>
+      viewer.run('stack:diff', ['-c', await viewer.write('compose.yaml', text), NO_RESOLVING]);
+    await ci.deploy(FILE, '--detach');
+    const [web] = (await admin.control.ListServices({})).services;
+    assert.ok(containerOf(web?.spec ?? assert.fail()).env.includes(`URL=db://${SECRET}`));
+    const same = await diff(FILE);
+    assert.match(same.stdout, /nothing to change/);
+    assert.match(same.stderr, /values of variables .* were not compared/);
+    const input = new FakeTerminal({ input: SECRET });
+    await project.run('env:set', ['--stack', 'shop', 'ADDED'], input);
+    assert.match((await diff(FILE)).stdout, /env: add ADDED$/m);
+    for (const key of ['command: [run, $KEY]', 'ports: ["${KEY}:80"]']) {
+      await assert.rejects(
+        diff(FILE.replace('image: app', `image: app\n    ${key}`)),
+        /need the value of .*KEY.*, which this token may not read/,
+      );
+    }
+    const config = ['-c', await viewer.write('compose.yaml', FILE)];
+    await assert.rejects(viewer.run('stack:config', config), /GetVariables .* needs the role/);
+    await project.run('env:rm', ['--stack', 'shop', '--yes', 'ADDED']);
+  });
+
+  await t.test("[ENV16] they count in a deployer's quota", async () => {
+    await createToken(admin, { name: 'full', role: 'deployer', stack: 'full' });
+    using client = connect(await socketOf('full'));
+    const labels = { 'com.docker.stack.namespace': 'full' };
+    const value = 'x'.repeat(250_000);
+    const create = (at: number) =>
+      client.control.CreateSecret({
+        spec: { annotations: { name: `full_${at}`, labels }, data: Buffer.from(value) },
+      });
+    const ids: string[] = [];
+    await assert.rejects(
+      async () => {
+        for (;;) ids.push((await create(ids.length)).secret?.id ?? '');
+      },
+      { code: Code.RESOURCE_EXHAUSTED },
+    );
+    await client.control.RemoveSecret({ secretId: ids.pop() ?? '' });
+    const variables = [{ name: 'LARGE', value: value.padEnd(255_000) }];
+    await admin.variables.SetVariables({ stack: 'full', variables });
+    await assert.rejects(create(ids.length), /stored variables take/);
+    await admin.variables.RemoveVariables({ stack: 'full', names: ['LARGE'] });
+    ids.push((await create(ids.length)).secret?.id ?? '');
+    for (const secretId of ids) await client.control.RemoveSecret({ secretId });
   });
 
   await t.test('[ENV3] they survive an election', async () => {

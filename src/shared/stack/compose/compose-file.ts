@@ -3,11 +3,12 @@ import { scopedName, STACK_LABEL } from '../../model/stack-names.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
 import type { Build, BuildScope } from '../build.ts';
 import { type DesiredCluster, servicesProblems, desiredIn } from '../cluster-file.ts';
-import { Outside, type FileContext } from '../outside.ts';
+import { NOT_FETCHED, Outside, type FileContext } from '../outside.ts';
 import { ConfigError } from '../problems.ts';
 import type { Lookup } from '../source/env-file.ts';
 import { type Problem, type Tree, treeAt } from '../source/tree.ts';
 import { typographyIn } from '../source/typography.ts';
+import { StoredVariables } from '../stored-variables.ts';
 import { withBracesAsWritten } from './braces.ts';
 import { buildParts, takeBuilds } from './builds.ts';
 import { composeOnlyIn } from './compose-only.ts';
@@ -26,6 +27,7 @@ import { serviceVariablesIn } from './project/service-variables.ts';
 import { type ProjectTrees, unsetValuesIn } from './project/unset-values.ts';
 import { errorsIn } from './project/value-errors.ts';
 import { withIncludedContent, withVariableFiles } from './project/variable-files.ts';
+import { applyVariablesKey, variablesKeyIn } from './project/variables-key.ts';
 import { withStackNames } from './route-key.ts';
 import { withJoins } from './joins.ts';
 import { stackPolicyIn } from './stack-data.ts';
@@ -69,10 +71,13 @@ export function loadComposeFiles(
   const outside = new Outside(path, around, problems, notes);
   const files = new Files(outside, problems);
   const parsed = sources.flatMap((source) => files.parse(source));
+  const keyErrors = applyVariablesKey(parsed, outside);
+  if (keyErrors.length > 0) throw new ConfigError(keyErrors);
+  const hasVariablesKey = parsed.some((file) => variablesKeyIn(file) !== undefined);
   const stack = options.name ?? projectName(parsed, path, outside, notes);
   const variables: Lookup = (name) =>
     name === PROJECT_NAME ? outside.valueOf(name) || stack : outside.valueOf(name);
-  const project = new Project({ outside, files, problems, keepsVariables });
+  const project = new Project({ outside, files, problems, keepsVariables, hasVariablesKey });
   const profiles = activeProfiles(options.profiles, outside.valueOf('COMPOSE_PROFILES'));
   const merged = project.load(parsed, variables);
   const selected = withProfiles(merged, profiles.union(profilesOf(merged, options.targets)));
@@ -83,6 +88,8 @@ export function loadComposeFiles(
   );
   const active = select(selected);
   for (const error of errorsIn(active)) problems.push(error);
+  if (hasVariablesKey && [...problems, ...profileErrors(merged)].some(isNotFetched))
+    outside.needStored();
   const tree = keepsVariables
     ? active
     : withEach(active, 'services', (service, name) =>
@@ -94,6 +101,14 @@ export function loadComposeFiles(
   const scope = options.builds;
   return { tree, active, inactiveProfiles, path, stack, outside, project, diagnostics, scope };
 }
+
+const isNotFetched = ({ text }: Problem): boolean => text === NOT_FETCHED;
+
+/** A service whose profile is unknown counts as inactive, so its errors are not reported. */
+const profileErrors = (file: Tree): readonly Problem[] =>
+  [...entriesOf(treeAt(file, ['services'])).values()]
+    .flatMap(({ value }) => treeAt(value, ['profiles']) ?? [])
+    .flatMap(errorsIn);
 
 /** @throws ConfigError with everything that is wrong */
 export const readComposeFiles = (
@@ -234,7 +249,8 @@ export type ProjectSummary = {
  * @throws ConfigError if the stack or the cluster cannot be determined
  */
 export function readSummary(sources: Sources, around: FileContext): ProjectSummary {
-  const { tree, stack, outside } = loadComposeFiles(sources, around, { profiles: ['*'] });
+  const offline = { ...around, stored: new StoredVariables() };
+  const { tree, stack, outside } = loadComposeFiles(sources, offline, { profiles: ['*'] });
   const diagnostics = new Diagnostics();
   const context = contextIn(tree, diagnostics);
   const name = entriesOf(tree).get('name')?.value;
@@ -248,10 +264,9 @@ export function readSummary(sources: Sources, around: FileContext): ProjectSumma
     section: string,
     nameOf = nameInCluster,
   ): readonly (readonly [string, string])[] =>
-    Array.from(entriesOf(entriesOf(tree).get(section)?.value), ([key, { value }]) => [
-      key,
-      nameOf(value, key, stack),
-    ]);
+    [...entriesOf(entriesOf(tree).get(section)?.value)]
+      .filter(([, { value }]) => !hasStoredName(value))
+      .map(([key, { value }]) => [key, nameOf(value, key, stack)]);
   const names = {
     services: new Map(namesOf('services', (_, key) => scopedName(stack, key))),
     networks: new Map([
@@ -264,6 +279,13 @@ export function readSummary(sources: Sources, around: FileContext): ProjectSumma
   };
   return { stack, context, names };
 }
+
+/** Such an object has no short name, because a guess could name another object. */
+const hasStoredName = (object: Tree): boolean =>
+  ['name', 'external']
+    .flatMap((key) => treeAt(object, [key]) ?? [])
+    .flatMap(errorsIn)
+    .some(isNotFetched);
 
 /** An empty value is an error: an unset variable must not select the current context. */
 function contextIn(file: Tree, diagnostics: Diagnostics): string | undefined {

@@ -251,7 +251,13 @@ export const OWN_KEYS = [
 ];
 
 /** Every key of the top-level `x-skein`. */
-export const TOP_OWN_KEYS = [...Object.keys(STACK_DATA.parts), 'context', 'manager', 'workers'];
+export const TOP_OWN_KEYS = [
+  ...Object.keys(STACK_DATA.parts),
+  'context',
+  'variables',
+  'manager',
+  'workers',
+];
 
 /** Whether the path is a parent of a known key, as `deploy.resources` is. */
 export const isAbove = (path: string): boolean =>

@@ -6,12 +6,12 @@ import { textOf as decoded } from '../source/encoding.ts';
 import { type Problem, type Tree, treeAt } from '../source/tree.ts';
 import { treeOf } from '../source/yaml.ts';
 import { placeKey } from '../unset.ts';
-import { loadComposeFiles, stackOf } from './compose-file.ts';
+import { type ComposeOptions, loadComposeFiles, stackOf } from './compose-file.ts';
 import { composeFrom } from './from-cluster-file.ts';
 import { fileKind } from './kind.ts';
 import { movedTo, withBuildContexts } from './project/paths.ts';
 import { yamlOf } from './print.ts';
-import type { ProjectOptions, Source } from './project/project.ts';
+import type { Source } from './project/project.ts';
 import {
   entriesAt,
   entriesOf,
@@ -36,7 +36,7 @@ export type Printed = {
 export function wholeFile(
   sources: readonly [Source, ...Source[]],
   around: FileContext,
-  options: ProjectOptions,
+  options: Omit<ComposeOptions, 'builds'>,
 ): Printed {
   const [first, ...others] = sources;
   if (others.length === 0 && fileKind(first) === 'cluster') {

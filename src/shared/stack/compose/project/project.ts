@@ -16,6 +16,7 @@ import { movedTo, withBuildContexts } from './paths.ts';
 import { entriesOf, problemAt, withEach, without, wordOf } from '../trees.ts';
 import { errorsIn } from './value-errors.ts';
 import { withInheritedValues } from './variable-files.ts';
+import { variablesKeyIn } from './variables-key.ts';
 
 export type { Source } from './files.ts';
 
@@ -50,6 +51,8 @@ type Parts = {
   readonly files: Files;
   readonly problems: Problem[];
   readonly keepsVariables: boolean;
+  /** Whether a file of the command has `x-skein.variables`. In an included file it has no effect. */
+  readonly hasVariablesKey: boolean;
 };
 
 export class Project {
@@ -108,9 +111,10 @@ export class Project {
   #written(parsed: Tree, place: SourcePosition, { folder, environment }: Context): Tree {
     const { outside, keepsVariables } = this.#parts;
     outside.budget.spend(place, sizeOf(parsed));
+    const lookup = outside.deferring(environment.valueOf);
     const whole = keepsVariables
       ? parsed
-      : withVariables(parsed, (text) => outside.variablesAt(text.place, environment.valueOf), {
+      : withVariables(parsed, (text) => outside.variablesAt(text.place, lookup), {
           kept: new Set(),
         });
     return movedTo(folder, inLongForm(whole));
@@ -152,6 +156,8 @@ export class Project {
             .map((parsed) => this.#whole(parsed, place, { folder, environment, above }));
         });
         const tree = trees.reduce((base, over) => this.#merged(base, over, place));
+        if (variablesKeyIn(tree) !== undefined && !this.#parts.hasVariablesKey)
+          throw new SyntaxProblem(`${first} has x-skein.variables; set that key in this file too`);
         return this.#bound(withBuildContexts(folder, withoutResets(tree)), environment.valueOf);
       }),
     );

@@ -1,0 +1,239 @@
+/** The commands that read a project whose variables are stored. */
+import assert from 'node:assert/strict';
+import { join } from 'node:path';
+import { test, type TestContext } from 'node:test';
+import { until } from '../../../../test/support/until.ts';
+import { FEATURE_NAMES } from '../../../shared/model/features.ts';
+import { containerOf } from '../../../shared/spec/edit.ts';
+import { readBuilds, readSummary } from '../../../shared/stack/compose/compose-file.ts';
+import { readStack } from '../../../shared/stack/in-memory.ts';
+import { ManagerFeatures } from '../../../shared/wire/gen/operations.ts';
+import { connect } from '../../api.ts';
+import { machine } from '../../cli/machine.ts';
+import { readWithVariables } from '../../cli/project-variables.ts';
+import {
+  type ControlSocketOptions,
+  FakeTerminal,
+  openControlSocket,
+} from '../../cli/testing/control-socket.ts';
+import { clusterFiles, desiredCluster } from '../../cli/up/cluster-files.ts';
+import { openProject } from '../testing/stack-project.ts';
+
+const KEY = 'x-skein: { variables: cluster }';
+const web = (keys: string, top = 'name: shop'): string =>
+  `${top}\n${KEY}\nservices:\n  web: { image: app, ${keys} }\n`;
+const FILE = web('env_file: .env, environment: { URL: "db://${SECRET_1}" }');
+const DEPLOY = ['--detach', '--resolve-image=never'];
+
+async function open(t: TestContext, text = FILE, options?: ControlSocketOptions) {
+  const undo = new AsyncDisposableStack();
+  t.after(() => undo.disposeAsync());
+  const { path: socket, store } = undo.use(await openControlSocket(options));
+  const project = undo.use(await openProject(socket));
+  const file = await project.write('compose.yaml', text);
+  const run = (name: Parameters<typeof project.run>[0], ...words: string[]) =>
+    project.run(name, ['-c', file, ...words]);
+  const importText = (input: string, stack = 'shop') =>
+    project.run('env:import', ['--stack', stack, '--yes', '-'], new FakeTerminal({ input }));
+  const envOf = (stack = 'shop'): string | undefined => {
+    const service = store.view((view) => view.services.byName(`${stack}_web`));
+    return service && containerOf(service.spec).env.join(' ');
+  };
+  const deploy = (...words: string[]) => run('stack:deploy', ...DEPLOY, ...words);
+  return { ...project, socket, file, run, importText, envOf, deploy };
+}
+
+function setInShell(t: TestContext, name: string, value: string): void {
+  process.env[name] = value;
+  t.after(() => Reflect.deleteProperty(process.env, name));
+}
+
+test('[ENV9] two stacks of one checkout each get only their own values', async (t) => {
+  const { run, write, importText, deploy, envOf } = await open(t);
+  await write('.env', 'SECRET_1=laptop\nONLY_HERE=$NOT_SET');
+  await importText('SECRET_1=live\nSTRIPE=live');
+  await importText('SECRET_1=test', 'staging');
+  const { stderr } = await deploy('--strict');
+  assert.match(stderr, /^Variables: 2 from the cluster; .env is not used$/m);
+  await deploy('staging');
+  assert.equal(envOf(), 'SECRET_1=live STRIPE=live URL=db://live');
+  assert.equal(envOf('staging'), 'SECRET_1=test URL=db://test');
+  assert.match((await run('stack:diff', '--resolve-image=never')).stdout, /nothing to change/);
+  const { stdout } = await run('stack:config', '--stack', 'staging');
+  assert.match(stdout, /URL: db:\/\/test/);
+  assert.doesNotMatch(stdout, /live|laptop/);
+
+  await write('.env', 'COMPOSE_PROJECT_NAME=staging\nSECRET_1=laptop');
+  await importText('SECRET_1=next', 'staging');
+  assert.equal(envOf('staging'), 'SECRET_1=test URL=db://test');
+  await deploy();
+  assert.equal(envOf('staging'), 'SECRET_1=next URL=db://next');
+  await run('stack:rollback', '--detach', '1');
+  assert.equal(envOf('staging'), 'SECRET_1=test URL=db://test');
+  assert.equal((await run('env:export')).stdout, 'SECRET_1=next\n');
+});
+
+test('[ENV9] the file .env cannot reach a container in another way', async (t) => {
+  const { write, importText, deploy } = await open(t);
+  await write('.env', 'SECRET_1=laptop');
+  await importText('SECRET_1=live');
+  for (const text of [
+    web('volumes: ["./.env:/app/.env"]'),
+    web('secrets: [env]', 'name: shop\nsecrets: { env: { file: .env } }'),
+  ]) {
+    await write('compose.yaml', text);
+    await assert.rejects(deploy(), /cannot use the file .env/);
+  }
+  await write('other.yaml', FILE);
+  await write('compose.yaml', 'name: shop\ninclude: [other.yaml]');
+  await assert.rejects(deploy(), /other.yaml has x-skein.variables/);
+  await write('compose.yaml', FILE.replace('cluster', 'clutser'));
+  await assert.rejects(deploy(), /expected the word "cluster"/);
+});
+
+test('[ENV11] missing values are an error', async (t) => {
+  const { run, write, importText, deploy, envOf } = await open(t);
+  await write('.env', 'SECRET_1=laptop');
+  const commands = [deploy, () => run('stack:diff'), () => run('stack:config')];
+  for (const command of commands)
+    await assert.rejects(command(), /stack shop: the cluster has none/);
+  await importText('OTHER=1');
+  for (const command of commands)
+    await assert.rejects(command(), /compose.yaml:4:\d+: the variable SECRET_1 is neither stored/);
+  assert.equal(envOf(), undefined);
+});
+
+test('[ENV11] an older manager refuses the key', async (t) => {
+  const features = FEATURE_NAMES.filter((name) => name !== 'variables');
+  const managers = [ManagerFeatures.create({ name: 'old', leader: true, features })];
+  const operations = { ListFeatures: () => ({ managers }) };
+  const { deploy, importText } = await open(t, FILE, { operations });
+  for (const command of [deploy, () => importText('A=1')])
+    await assert.rejects(command(), /cannot use stored variables: the leader, old, runs an older/);
+});
+
+test('[ENV12] a name has one value', async (t) => {
+  const { write, importText, deploy, envOf } = await open(t);
+  await importText('SECRET_1=live\nSECRET_2=live');
+  setInShell(t, 'SECRET_1', 'live');
+  setInShell(t, 'SECRET_2', 'shell');
+  await deploy();
+  assert.equal(envOf(), 'SECRET_1=live SECRET_2=live URL=db://live');
+  const other = await write('other.env', 'SECRET_2=other');
+  await assert.rejects(deploy('--env-file', other), /SECRET_2 is stored .* an --env-file has/);
+  for (const keys of ['environment: [SECRET_2]', 'command: $SECRET_2']) {
+    await write('compose.yaml', web(keys));
+    await assert.rejects(deploy(), /SECRET_2 is stored for stack shop, and your shell has another/);
+  }
+  await write('compose.yaml', web('environment: [SECRET_1, RELEASE_TAG]'));
+  await deploy('--env-file', await write('more.env', 'RELEASE_TAG=7'));
+  assert.equal(envOf(), 'RELEASE_TAG=7 SECRET_1=live');
+  const derived = await write('more.env', 'RELEASE_TAG=$SECRET_3');
+  await assert.rejects(deploy('--env-file', derived), /cannot use stored variables/);
+});
+
+test("[ENV12] the stack's name depends only on the shell and --env-file", async (t) => {
+  const text = web('env_file: .env', 'name: ${STAGE_NAME:-shop}');
+  const { write, importText, deploy, envOf } = await open(t, text);
+  const REFUSED = /name and context cannot depend on STAGE_NAME/;
+  await importText('A=live');
+  await importText('A=test\nSTAGE_NAME=staging', 'staging');
+  await write('.env', 'STAGE_NAME=staging');
+  await assert.rejects(deploy(), REFUSED);
+  await write('.env', '');
+  await deploy();
+  await deploy('--env-file', await write('staging.env', 'STAGE_NAME=staging'));
+  assert.deepEqual([envOf(), envOf('staging')], ['A=live', 'A=test STAGE_NAME=staging']);
+  await importText('STAGE_NAME=staging');
+  await assert.rejects(deploy(), REFUSED);
+});
+
+test('[ENV13] config and build connect only for a stored value', async (t) => {
+  const { path, socket, write, importText } = await open(t);
+  await importText('STORED=1\nBASE=base.yaml');
+  await write('base.yaml', 'services: { base: { build: { args: { KEY: "1" } } } }');
+  await using offline = await openProject(join(path, 'no-socket'));
+  const config = async (text: string, ...words: string[]) =>
+    offline.run('stack:config', ['-c', await write('compose.yaml', text), ...words]);
+  await config(web('command: [run]'));
+  await config(FILE, '--skip-interpolation');
+  await config(web('command: $STORED'), '--env-file', await write('dev.env', 'STORED=2'));
+  for (const keys of ['env_file: .env', 'environment: [STORED]', 'profiles: ["${P:-}"]'])
+    await assert.rejects(config(web(keys)), /no-socket/);
+
+  using cluster = connect(socket);
+  const build = async (keys: string) => {
+    const text = web(keys, 'name: shop\nsecrets: { key: { environment: STORED } }');
+    const sources = [{ path: join(path, 'compose.yaml'), bytes: Buffer.from(text) }] as const;
+    const { result, fetched } = await readWithVariables(
+      { sources, around: machine, name: undefined, cluster, fetch: 'needed' },
+      (around) => readBuilds(sources, around, { profiles: [] }),
+    );
+    const { args, secrets } = result.builds[0]?.recipe ?? assert.fail();
+    return { hasConnected: fetched !== undefined, values: [...args, ...secrets] };
+  };
+  assert.deepEqual(await build('build: ., env_file: .env, command: $STORED'), {
+    hasConnected: false,
+    values: [],
+  });
+  for (const [keys, value] of [
+    ['build: { args: [STORED] }', 'STORED=1'],
+    ['build: { args: ["KEY=${STORED:-0}"] }', 'KEY=1'],
+    ['build: { secrets: [key] }', { id: 'key', value: '1' }],
+    ['extends: { file: "${BASE}", service: base }', 'KEY=1'],
+  ] as const)
+    assert.deepEqual(await build(keys), { hasConnected: true, values: [value] }, keys);
+});
+
+test('[ENV13] "skein up" reads .env, the console refuses the key, and short names work', async (t) => {
+  const { path, file, write } = await open(t);
+  await write('.env', 'SECRET_1=laptop');
+  const [spec] = desiredCluster(await clusterFiles(file, join(path, 'state'))).services;
+  assert.deepEqual(containerOf(spec ?? assert.fail()).env, ['SECRET_1=laptop', 'URL=db://laptop']);
+  assert.throws(
+    () => readStack({ name: 'shop', files: { 'compose.yaml': FILE, '.env': 'SECRET_1=1' } }),
+    /stored variables cannot be read here/,
+  );
+  const bytes = Buffer.from(`${FILE}volumes: { data: {}, files: { name: "\${NAME:-guess}" } }`);
+  const { names } = readSummary([{ path: file, bytes }], machine);
+  assert.deepEqual(
+    [...names.services.values(), ...names.volumes.values()],
+    ['shop_web', 'shop_data'],
+  );
+});
+
+test('[ENV14] a deploy that has waited for the lock applies no outdated value', async (t) => {
+  const { socket, file, importText, envOf } = await open(t);
+  await using project = await openProject(socket);
+  await importText('SECRET_1=old');
+  using cluster = connect(socket);
+  const lock = { stack: 'shop', lockId: 'other', action: 'deploy', author: 'ana' };
+  await cluster.releases.LockStack(lock);
+  const terminal = new FakeTerminal();
+  const refused = assert.rejects(
+    project.run('stack:deploy', ['-c', file, ...DEPLOY], terminal),
+    /someone has changed SECRET_1 since/,
+  );
+  await until('the deploy waits', 30_000, () => terminal.stderr.includes('ana'));
+  await importText('SECRET_1=new');
+  await cluster.releases.UnlockStack(lock);
+  await refused;
+  assert.equal(envOf(), undefined);
+});
+
+test('[ENV17] without the key, a plan says that --env-file leaves env_file alone', async (t) => {
+  const { run, write } = await open(t, FILE.replace(KEY, ''));
+  const dotEnv = await write('.env', 'SECRET_1=live');
+  const staging = await write('staging.env', 'SECRET_1=test');
+  const warns = async (...words: string[]): Promise<boolean> => {
+    const { stderr } = await run('stack:diff', '--strict', '--resolve-image=never', ...words);
+    return stderr.includes('the values of .env go to web');
+  };
+  assert.equal(await warns('--env-file', staging), true);
+  assert.equal(await warns(), false);
+  assert.equal(await warns('--env-file', dotEnv, '--env-file', staging), false);
+  await write('compose.yaml', web('env_file: [{ path: ./.env }]').replace(KEY, ''));
+  assert.equal(await warns('--env-file', staging), true);
+  await write('compose.yaml', web('env_file: staging.env').replace(KEY, ''));
+  assert.equal(await warns('--env-file', staging), false);
+});
