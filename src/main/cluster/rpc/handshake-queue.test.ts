@@ -83,20 +83,6 @@ describe('connections that come in', () => {
     assert.deepEqual(begun, upTo(perTurn).toReversed());
   });
 
-  test('[MGR8] wait during a pause, and begin after it unless they have waited too long', () => {
-    const { handshakes, sockets, begun, add, turn } = setUp();
-    {
-      using _ = handshakes.pause();
-      add(1);
-      turn(waitMaxMs + 1);
-      add(2);
-      assert.deepEqual(begun, []);
-      assert.equal(sockets[0]?.destroyed, true);
-    }
-    turn();
-    assert.deepEqual(begun, [2, 1]);
-  });
-
   test('begin a few in each turn when they are many, the youngest first, and all of them', () => {
     const { begun, add, turn } = setUp();
     add(3 * perTurn);

@@ -73,7 +73,6 @@ export class HandshakeQueue {
   readonly #underWay = new Map<Socket, number>();
   #turnIsBooked = false;
   #awaitsCalls = false;
-  #isPaused = false;
   /** Whether connections arrived since the last turn. */
   #hasCome = false;
   #acceptTurns = 0;
@@ -132,17 +131,6 @@ export class HandshakeQueue {
     return this.isBehind && this.#turns.nowMs() < this.#membersUntilMs;
   }
 
-  /** No handshake begins until the result is disposed of. Connections that wait too long are still closed. */
-  pause(): Disposable {
-    this.#isPaused = true;
-    return {
-      [Symbol.dispose]: () => {
-        this.#isPaused = false;
-        if (this.#waiting > 0) this.#scheduleTurn();
-      },
-    };
-  }
-
   /** Closes the queued connections. */
   clear(): void {
     for (const { socket } of [...this.#ofFew.splice(0), ...this.#ofMany.splice(0)])
@@ -161,7 +149,6 @@ export class HandshakeQueue {
     const isDelayedByFlood = this.#ofMany.length > 0 && this.#ofFew.length <= HANDSHAKES.perTurn;
     if (!isDelayedByFlood) this.#ofFew = this.#withoutStale(this.#ofFew);
     this.#ofMany = this.#withoutStale(this.#ofMany);
-    if (this.#isPaused) return;
     this.#forgetSlow();
     let left: number = HANDSHAKES.perTurn;
     while (left > 0 && this.#underWay.size < HANDSHAKES.atOnceMax) {

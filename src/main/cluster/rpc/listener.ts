@@ -120,8 +120,6 @@ export type Listener = AsyncDisposable & {
   readonly isBehind: boolean;
   /** The number of queued calls. */
   readonly callsInLine: number;
-  /** New connections wait for their handshake until the result is disposed of. */
-  readonly pause: () => Disposable;
   /** Sets the certificate and trusted roots for new connections. */
   readonly useCredentials: (credentials: Credentials) => void;
   /** Authorises the open response streams again, and ends those that are now refused. */
@@ -274,10 +272,6 @@ class TlsListener {
     return this.#line.size + this.#anonymousLine.size;
   }
 
-  pause(): Disposable {
-    return this.#handshakes.pause();
-  }
-
   useCredentials(credentials: Credentials): void {
     this.#tls.setSecureContext(secureContext(credentials));
     this.#roots = parseCertificates(credentials.rootPem);
@@ -391,7 +385,6 @@ function facade(listener: TlsListener, address: string, stop: Listener['stop']):
     get callsInLine() {
       return listener.callsInLine;
     },
-    pause: () => listener.pause(),
     useCredentials: (credentials) => listener.useCredentials(credentials),
     reauthorise: () => listener.reauthorise(),
     stop,

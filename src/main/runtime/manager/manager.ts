@@ -345,14 +345,12 @@ export class Manager {
     const { raftLog, joins, security } = this.#options;
     this.#health.set('Skein', true);
     await this.#history.open();
-    const tcp = await this.#listen();
+    await this.#listen();
     if (raftLog.member() === undefined && joins !== undefined) {
       this.#health.set('Raft', true); // the leader dials back before it answers
       const { nodeId, organization: clusterId } = security.identity;
       await this.#group.join({ ...joins, nodeId, clusterId });
     }
-    // Nodes would give up before their calls are answered, and their handshakes would delay the start (MGR8).
-    using _ = tcp.pause();
     await this.#group.start();
     this.#addressChanges = new AddressChanges({
       nodeId: security.identity.nodeId,
@@ -426,7 +424,7 @@ export class Manager {
     this.#components.dispatcher.managersChanged();
   }
 
-  async #listen(): Promise<Listener> {
+  async #listen(): Promise<void> {
     const { security, log, listen, advertise, controlSocket } = this.#options;
     const { requests } = this.#history;
     const services = [this.#health.service, ...this.#components.services].map((each) =>
@@ -460,7 +458,6 @@ export class Manager {
       for (const listener of this.#listeners) listener.useCredentials(identity.credentials);
       this.#group.reconnect();
     });
-    return tcp;
   }
 
   #operations(): Operations {
