@@ -65,13 +65,13 @@ export function linePlot({ title, xLabel, yText, lines }: LinePlot): string {
     const colour = COLOURS[i % COLOURS.length];
     const stroke = `fill="none" stroke="${colour}" stroke-width="2.5" stroke-dasharray="${DASHES[i % DASHES.length]}"`;
     const [legendX, legendY] = [left + 280 * Math.floor(i / 2), 40 + 20 * (i % 2)];
-    const last = points.at(-1)?.y ?? 0;
+    const last = points.at(-1) ?? { x: 0, y: 0 };
     return [
       `<path d="M${legendX} ${legendY}h24" ${stroke}/>`,
       text(legendX + 30, legendY + 4, 'start', label),
       `<path d="M${points.map((point) => `${x(point.x)} ${y(point.y)}`).join('L')}" ${stroke}/>`,
       ...points.map((p) => `<circle cx="${x(p.x)}" cy="${y(p.y)}" r="3.5" fill="${colour}"/>`),
-      `<g fill="${colour}">${text(right + 10, ends[i]!, 'start', yText(last))}</g>`,
+      `<g fill="${colour}">${text(x(last.x) + 10, ends[i]!, 'start', yText(last.y))}</g>`,
     ];
   });
   return [
