@@ -10,6 +10,7 @@ import { COMMANDS } from '../src/main/commands/index.ts';
 import { shellWords } from '../src/shared/spec/syntax/words.ts';
 import { problemLines } from '../src/shared/stack/problems.ts';
 import { readDesired } from '../src/shared/stack/read.ts';
+import { StoredVariables } from '../src/shared/stack/stored-variables.ts';
 import { ComposeFiles } from './support/guides/compose-files.ts';
 import { GUIDES, stepsIn, stepsToRun } from './support/guides/pages.ts';
 
@@ -20,7 +21,7 @@ const commandsIn = (page: string): readonly string[] =>
   (
     page
       .replaceAll(/```text\n[^]*?```/g, '')
-      .match(/(?<=^ *(?:ssh \S+ |\w+=\$\(.*\) )?|`)skein [a-z][^`\n]*/gm) ?? []
+      .match(/(?<=^ *(?:ssh \S+ |[^`\n]* \| )?|`)skein [a-z][^`\n]*/gm) ?? []
   ).map((line) => line.replace(/ +[#<>] .*/, '').replace('NUMBER', '1'));
 
 const yamlIn = (page: string): readonly string[] => page.match(/(?<=```yaml\n)[^`]+/g) ?? [];
@@ -45,7 +46,8 @@ function notesOf(files: readonly string[]): readonly string[] {
     path: `/shop/${at}.yaml`,
     bytes: Buffer.from(text),
   }));
-  const context = { environment: {}, readFile: () => Buffer.from('DB_PASSWORD=example\n') };
+  const stored = new StoredVariables(new Map([['DB_PASSWORD', 'example']]));
+  const context = { environment: {}, readFile: () => Buffer.from('DB_PASSWORD=example\n'), stored };
   return problemLines(readDesired([first, ...rest], context, 'compose').notes);
 }
 

@@ -42,10 +42,22 @@ const assertStagingIsProtected = (reader: Reader): Promise<string> =>
     },
   );
 
+async function assertOwnPasswords(reader: Reader): Promise<void> {
+  const [, password = assert.fail()] = (await reader.type('cat ~/production.env'))
+    .trim()
+    .split('=');
+  const settingsOf = (stack: string): Promise<string> =>
+    reader.type(`skein env export --stack ${stack}
+      skein service inspect --format json ${stack}_web ${stack}_db
+      skein exec ${stack}_db -- cat /run/secrets/db_password`);
+  assert.ok((await settingsOf('shop')).trim().endsWith(password));
+  assert.ok(!(await settingsOf('shop-staging')).includes(password));
+}
+
 /** Each job of CI reaches the cluster through a host alias that has only its key. */
 const JOBS = {
-  staging: { env: 'SKEIN_SOCKET=ssh://root@ci-staging DB_PASSWORD=$(cat ~/staging-password)' },
-  production: { env: 'SKEIN_SOCKET=ssh://root@ci-production $(cat .env)' },
+  staging: { env: 'SKEIN_SOCKET=ssh://root@ci-staging' },
+  production: { env: 'SKEIN_SOCKET=ssh://root@ci-production' },
 };
 
 async function firstDeploy(reader: Reader): Promise<void> {
@@ -68,6 +80,9 @@ async function firstDeploy(reader: Reader): Promise<void> {
 }
 
 async function database(reader: Reader): Promise<void> {
+  await reader.run('env import');
+  // All later commands run without the file.
+  await reader.type('mv .env ~/production.env');
   await reader.upTo('passphrase.txt');
   await saveAccounts(reader, 's3.env');
   await reader.run('backup target create');
@@ -103,6 +118,7 @@ async function ci(reader: Reader): Promise<void> {
   await reader.run('backup create', { ...JOBS.production, prints: /one instant/ });
   await reader.run('--atomic', JOBS.production);
   await reader.run('stack history', { prints: /ci-production/ });
+  await assertOwnPasswords(reader);
 }
 
 async function staging(reader: Reader): Promise<void> {
@@ -114,6 +130,16 @@ async function staging(reader: Reader): Promise<void> {
   await reader.run('service start');
   await assertStagingIsProtected(reader);
   await assertData(reader, 'shop-staging');
+}
+
+/** A teammate has a fresh checkout. */
+async function variables(reader: Reader): Promise<void> {
+  await reader.type('git clone -q . ~/teammate');
+  await reader.run('env ls', { prints: /DB_PASSWORD .* ago/ });
+  await reader.type('cd ~/teammate; skein stack deploy', {
+    prints: /^(?![^]*(?:secret|service shop_db))[^]*1 from the cluster/,
+  });
+  await assertOwnPasswords(reader);
 }
 
 /** Commits new code, and runs the two deploys of the CI guide, with the flags that the staging guide adds. */
@@ -141,6 +167,7 @@ async function production(reader: Reader): Promise<void> {
   await reader.run('doctor --production', { prints: onlyNotes, waits: true });
   await reader.run('dns adopt');
   await push(reader);
+  await assertOwnPasswords(reader);
   await assertStagingIsProtected(reader);
   assert.equal([...cloudflare.records.values()].filter(({ type }) => type === 'A').length, 6);
 }
@@ -249,6 +276,7 @@ const PROSE: Readonly<Record<string, (reader: Reader) => Promise<void>>> = {
   uploads,
   ci,
   staging,
+  variables,
   production,
   'something-is-wrong': somethingIsWrong,
   upgrades,

@@ -105,6 +105,7 @@ test("the guide's Postgres upgrade loses no acknowledged row", { skip }, async (
   };
   for (const [name, text] of Object.entries(files)) write(name, text);
   await sh(`skein cert add shop --cert=cert.pem --key=key.pem
+    skein env import .env
     skein stack deploy
     skein exec db -- psql -U shop -c 'create table orders (item text)'`);
 

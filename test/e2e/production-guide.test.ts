@@ -14,6 +14,7 @@ import { Undo } from '../support/undo.ts';
 import { until } from '../support/until.ts';
 
 const COMMANDS = stepsIn(STEPS).flatMap(({ kind, text }) => (kind === 'sh' ? text : []));
+const IMPORT = 'skein env import .env';
 const APPLY = 'skein cluster apply';
 const RESTORE = `${APPLY} --restore vault`;
 const PASSPHRASE = `the backups' "long" $passphrase`;
@@ -86,6 +87,9 @@ async function followGuide(reader: Reader): Promise<void> {
   await edit(reader, 'guest@', 'root@');
 
   await reader.type(create);
+  await reader.type(deploy, { code: 1, prints: /skein env import/ });
+  assert.ok(STEPS.includes(`\`${IMPORT}\``));
+  await reader.type(`${IMPORT}; rm .env`);
   await reader.type(deploy);
   await reader.type(`skein exec db -- psql -U shop -c "create table orders as select 'tea'"`);
   for (const line of checks.slice(0, -1)) await reader.type(line);
@@ -162,6 +166,10 @@ async function rebuild(reader: Reader, old: readonly number[]): Promise<void> {
   await assertServes(reader, [5, 6, 7]);
   await reader.type(APPLY);
   await reader.type('skein backup create shop');
+  // The checkout has no .env, and the restored database accepts only its old password.
+  await reader.type('skein env export', { prints: /^DB_PASSWORD=example$/m });
+  await reader.type('skein deploy', { prints: /^(?![^]*secret)[^]*1 from the cluster/ });
+  await assertServes(reader, [5, 6, 7]);
 }
 
 test('the production guide has one deploy and at most four other commands', () => {

@@ -11,7 +11,11 @@ import { readDesired } from './read.ts';
 const ROOT = join(import.meta.dirname, '../../..');
 
 /** Every file that an example names exists, with content that is valid as a secret and as an env file. */
-const context = { environment: {}, readFile: (): Uint8Array => Buffer.from('DB_PASSWORD=1\n') };
+const context = {
+  environment: {},
+  readFile: (): Uint8Array => Buffer.from('DB_PASSWORD=1\n'),
+  stored: 'ignored',
+} as const;
 
 /** The YAML blocks of a page that define services with images. Other blocks are fragments. */
 function examplesIn(page: string): readonly { line: number; yaml: string }[] {

@@ -100,6 +100,7 @@ await runScenario('shop', async () => {
   await mkdir(join(options.work, 'shop'));
   for (const [name, text] of Object.entries(PROJECT))
     await writeFile(join(options.work, 'shop', name), text);
+  await skein('env import --stack shop shop/.env');
   const plan = await skein(
     'stack deploy --resolve-image=never -c shop/compose.yaml -c shop/timers.yaml 2>&1',
   );

@@ -10,7 +10,6 @@ export const GUIDES: readonly string[] =
 export const readGuide = (name: string): string => readFileSync(`docs/guides/${name}.md`, 'utf8');
 
 const TWO_CLUSTERS = 'needs a second cluster';
-const SOPS = 'sops and age are not among the programs of the tests';
 const FAILOVER = 'follows an outage of ten minutes; see test/e2e/ordinary-failover.test.ts';
 const SWARM = 'starts from a Docker swarm; see test/e2e/takeover.test.ts';
 
@@ -22,10 +21,8 @@ const NOT_RUN: Readonly<Record<string, Readonly<Record<string, string>>>> = {
     'skein stack deploy --context': TWO_CLUSTERS,
   },
   variables: {
-    'age-keygen': SOPS,
-    "echo 'creation_rules": SOPS,
-    sops: SOPS,
-    'op run': 'needs an account at 1Password',
+    sops: 'sops is not among the programs of the tests',
+    'op inject': 'needs an account at 1Password',
   },
   production: { 'skein volume confirm': FAILOVER },
   upgrades: {

@@ -150,7 +150,7 @@ export class PatchLab implements AsyncDisposable {
       copyFileSync(image, server.pathOf('/var/tmp/postgres.tar'));
       await server.sh('docker load -qi /var/tmp/postgres.tar');
     }
-    await reader.type('skein stack deploy');
+    await reader.type('skein env import .env; skein stack deploy');
     await this.sql('create table orders (id int primary key)');
     await this.untilHealthy();
   }

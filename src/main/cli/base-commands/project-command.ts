@@ -1,4 +1,5 @@
 /** Commands that take their stack from the Compose files of the current directory, or have flags that name other files. */
+import type { ProjectSummary } from '../../../shared/stack/compose/compose-file.ts';
 import { ClientCommand } from './client-command.ts';
 import { CommandError, ExitCode } from '../command-error.ts';
 import { type Clients, withCluster } from '../connection.ts';
@@ -6,15 +7,21 @@ import type { ProjectFlags } from '../project.ts';
 import type { Selection } from '../remote/selection.ts';
 import { readProject, ShortNames, type Word } from '../short-names.ts';
 
-export type StackSelection = { readonly stack: string; readonly socket: string };
+export type StackSelection = {
+  readonly stack: string;
+  readonly socket: string;
+  /** Absent without Compose files, or if the command has not read them. */
+  readonly project?: ProjectSummary | undefined;
+};
 
 export abstract class ProjectCommand extends ClientCommand {
   protected override readonly scope: 'cluster' | 'later' = 'later';
 
-  /** The named stack, or that of the Compose files. Their `x-skein.context` applies only to their own stack. */
+  /** The named stack, or that of the Compose files. Their `x-skein.context` applies only to their own stack, unless `isAnyOwn`. */
   protected async selectStack(
     flags: ProjectFlags,
     name: string | undefined,
+    isAnyOwn = flags['compose-file'] !== undefined,
   ): Promise<StackSelection> {
     const project = await readProject(flags, this.terminal, name === undefined);
     const stack = name ?? project?.stack;
@@ -24,9 +31,10 @@ export abstract class ProjectCommand extends ClientCommand {
         ExitCode.USAGE,
       );
     }
-    const isOwn = stack === project?.stack || flags['compose-file'] !== undefined;
+    const isOwn = stack === project?.stack || isAnyOwn;
     return {
       stack,
+      project,
       socket: (await this.selectCluster(isOwn ? project?.context : undefined)).socket,
     };
   }

@@ -4,7 +4,7 @@ import { confirm } from '../confirm.ts';
 import { withCluster } from '../connection.ts';
 import { stackFlag } from '../flags/arguments.ts';
 import { localAuthor } from '../local-author.ts';
-import { projectFlags } from '../project.ts';
+import { type ProjectFlags, projectFlags } from '../project.ts';
 import { ProjectCommand, type StackSelection } from './project-command.ts';
 
 export const variablesFlags = { ...projectFlags, stack: stackFlag };
@@ -12,10 +12,17 @@ export const variablesFlags = { ...projectFlags, stack: stackFlag };
 export const variablesText = (count: number): string =>
   count === 1 ? '1 variable' : `${count} variables`;
 
-export abstract class StoringCommand extends ProjectCommand {
+export abstract class VariablesCommand extends ProjectCommand {
+  /** The cluster is the one to which these files would deploy the stack. */
+  protected selectVariables(
+    flags: ProjectFlags & { readonly stack?: string | undefined },
+  ): Promise<StackSelection> {
+    return this.selectStack(flags, flags.stack, true);
+  }
+
   /** Asks before it replaces a value. Only the changed names are sent, so that others may change the rest meanwhile. */
   protected async store(
-    { stack, socket }: StackSelection,
+    { stack, socket, project }: StackSelection,
     values: ReadonlyMap<string, string>,
     flags: { readonly yes: boolean },
   ): Promise<void> {
@@ -34,9 +41,11 @@ export abstract class StoringCommand extends ProjectCommand {
       }
       await cluster.variables.SetVariables({ stack, variables, replaces, author: localAuthor() });
       this.print(`Stored ${variablesText(names.length)} for stack ${stack}: ${names.join(', ')}`);
-      this.terminal.err(
-        "The next deploy applies the change. A new value is in no backup until the cluster's next one.\n",
-      );
+      const next =
+        project?.usesStoredVariables === false
+          ? 'Deploys use stored variables once the Compose file has "x-skein: { variables: cluster }".'
+          : 'The next deploy applies the change.';
+      this.terminal.err(`${next} A new value is in no backup until the cluster's next one.\n`);
     });
   }
 }

@@ -9,6 +9,8 @@ import { readBuilds, readSummary } from '../../../shared/stack/compose/compose-f
 import { readStack } from '../../../shared/stack/in-memory.ts';
 import { ManagerFeatures } from '../../../shared/wire/gen/operations.ts';
 import { connect } from '../../api.ts';
+import { withCluster } from '../../cli/connection.ts';
+import { FileRun } from '../../cli/exec/run-from-files.ts';
 import { machine } from '../../cli/machine.ts';
 import { readWithVariables } from '../../cli/project-variables.ts';
 import {
@@ -18,6 +20,8 @@ import {
 } from '../../cli/testing/control-socket.ts';
 import { clusterFiles, desiredCluster } from '../../cli/up/cluster-files.ts';
 import { openProject } from '../testing/stack-project.ts';
+
+process.env['DOCKER_SERVICE_PREFER_OFFLINE_IMAGE'] = '1';
 
 const KEY = 'x-skein: { variables: cluster }';
 const web = (keys: string, top = 'name: shop'): string =>
@@ -200,6 +204,18 @@ test('[ENV13] "skein up" reads .env, the console refuses the key, and short name
     [...names.services.values(), ...names.volumes.values()],
     ['shop_web', 'shop_data'],
   );
+});
+
+test('[ENV9] a run of a service that is not deployed gets them', async (t) => {
+  const { socket, file, write, importText } = await open(t);
+  await write('.env', 'SECRET_1=laptop');
+  await importText('SECRET_1=live');
+  const target = { name: 'shop_web', key: 'web', stored: undefined };
+  const flags = { 'compose-file': [file], build: false, 'no-deps': false, isRemote: false };
+  const { spec } = await withCluster(socket, (cluster) =>
+    new FileRun(cluster, target, flags, new FakeTerminal()).settings(),
+  );
+  assert.deepEqual(containerOf(spec ?? assert.fail()).env, ['SECRET_1=live', 'URL=db://live']);
 });
 
 test('[ENV14] a deploy that has waited for the lock applies no outdated value', async (t) => {

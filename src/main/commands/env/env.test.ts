@@ -48,7 +48,8 @@ test('[ENV6] a file that is broken, empty or for another stack stores nothing', 
   const staging = await write('staging.env', 'COMPOSE_PROJECT_NAME=staging\nA=1');
   await assert.rejects(run('env:import', [...project, staging]), /is staging; choose with --stack/);
   await assert.rejects(env('export', []), /stack shop has none stored/);
-  await run('env:import', [...project, '--stack', 'staging', staging]);
+  const { stderr } = await run('env:import', [...project, '--stack', 'staging', staging]);
+  assert.match(stderr, /once the Compose file has "x-skein/);
   assert.deepEqual([stored(), stored('staging')], [{}, { A: '1' }]);
 });
 

@@ -6,14 +6,14 @@ import { NO_VARIABLES, Outside } from '../../../shared/stack/outside.ts';
 import { ConfigError, problemLines } from '../../../shared/stack/problems.ts';
 import { FILE_BYTES_MAX } from '../../../shared/stack/source/limits.ts';
 import type { Problem } from '../../../shared/stack/source/tree.ts';
-import { StoringCommand, variablesFlags } from '../../cli/base-commands/variables-command.ts';
+import { VariablesCommand, variablesFlags } from '../../cli/base-commands/variables-command.ts';
 import { CommandError, reading } from '../../cli/command-error.ts';
 import { yesFlag } from '../../cli/confirm.ts';
 import { argument } from '../../cli/flags/arguments.ts';
 import { machine } from '../../cli/machine.ts';
 import { whole } from '../../cli/stack-files.ts';
 
-export class EnvImportCommand extends StoringCommand {
+export class EnvImportCommand extends VariablesCommand {
   static override summary = 'Store the variables of an env file for a stack';
   static override description =
     'Reads the file as Compose reads .env, and keeps the stored variables that it does not name. With ' +
@@ -33,7 +33,7 @@ export class EnvImportCommand extends StoringCommand {
     const values = new Map([...all].filter(([name]) => !isComposeSetting(name)));
     if (values.size === 0)
       throw new CommandError(`cannot import ${source.path}: it has no variables to store`);
-    const selection = await this.selectStack(flags, flags.stack);
+    const selection = await this.selectVariables(flags);
     const meant = all.get(PROJECT_NAME) || selection.stack;
     if (flags.stack === undefined && meant !== selection.stack) {
       throw new CommandError(

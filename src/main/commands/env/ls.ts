@@ -4,13 +4,12 @@ import { listVariables } from '../../../shared/client/variables.ts';
 import { millisOf } from '../../../shared/model/time.ts';
 import { timeText } from '../../../shared/spec/message-json.ts';
 import { listFlags } from '../../cli/base-commands/client-command.ts';
-import { ProjectCommand } from '../../cli/base-commands/project-command.ts';
-import { variablesFlags } from '../../cli/base-commands/variables-command.ts';
+import { VariablesCommand, variablesFlags } from '../../cli/base-commands/variables-command.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { ageText } from '../../cli/present/age.ts';
 import { realEnv } from '../../env.ts';
 
-export class EnvLsCommand extends ProjectCommand {
+export class EnvLsCommand extends VariablesCommand {
   static override summary = "List a stack's stored variables, without their values";
   static override flags = {
     ...variablesFlags,
@@ -20,7 +19,7 @@ export class EnvLsCommand extends ProjectCommand {
 
   async run(): Promise<void> {
     const { flags } = await this.parse(EnvLsCommand);
-    const { stack, socket } = await this.selectStack(flags, flags.stack);
+    const { stack, socket } = await this.selectVariables(flags);
     const variables = await withCluster(socket, (cluster) => listVariables(cluster, stack));
     const nowMs = realEnv.nowMs();
     this.list(

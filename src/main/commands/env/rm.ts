@@ -1,12 +1,15 @@
 /** `skein env rm`. */
 import { listVariables } from '../../../shared/client/variables.ts';
-import { ProjectCommand } from '../../cli/base-commands/project-command.ts';
-import { variablesFlags, variablesText } from '../../cli/base-commands/variables-command.ts';
+import {
+  VariablesCommand,
+  variablesFlags,
+  variablesText,
+} from '../../cli/base-commands/variables-command.ts';
 import { CommandError, ExitCode } from '../../cli/command-error.ts';
 import { confirm, yesFlag } from '../../cli/confirm.ts';
 import { withCluster } from '../../cli/connection.ts';
 
-export class EnvRmCommand extends ProjectCommand {
+export class EnvRmCommand extends VariablesCommand {
   static override summary = 'Delete stored variables of a stack';
   static override description =
     'Services change only with the next deploy. No other command deletes variables, not even "skein stack rm".';
@@ -18,7 +21,7 @@ export class EnvRmCommand extends ProjectCommand {
     const { argv, flags } = await this.parse(EnvRmCommand);
     const names = [...new Set(argv.map(String))];
     if (names.length === 0) throw new CommandError('specify a variable', ExitCode.USAGE);
-    const { stack, socket } = await this.selectStack(flags, flags.stack);
+    const { stack, socket } = await this.selectVariables(flags);
     await withCluster(socket, async (cluster) => {
       const stored = await listVariables(cluster, stack);
       const unknown = names.find((name) => stored.every((each) => each.name !== name));

@@ -2,13 +2,13 @@
 import { isUtf8 } from 'node:buffer';
 import { sizeText } from '../../../shared/kit/size-text.ts';
 import { variableProblem, VARIABLES_BYTES_MAX } from '../../../shared/model/variables.ts';
-import { StoringCommand, variablesFlags } from '../../cli/base-commands/variables-command.ts';
+import { VariablesCommand, variablesFlags } from '../../cli/base-commands/variables-command.ts';
 import { CommandError, ExitCode } from '../../cli/command-error.ts';
 import { canAsk, yesFlag } from '../../cli/confirm.ts';
 import { argument } from '../../cli/flags/arguments.ts';
 import { askHidden } from '../../cli/terminal/terminal.ts';
 
-export class EnvSetCommand extends StoringCommand {
+export class EnvSetCommand extends VariablesCommand {
   static override summary = 'Store one variable for a stack';
   static override description =
     'Asks for the value, or reads it from standard input, so that it is in no shell history or process list. ' +
@@ -29,7 +29,7 @@ export class EnvSetCommand extends StoringCommand {
       : variableProblem(name, '');
     if (problem !== undefined)
       throw new CommandError(`cannot set the variable: ${problem}`, ExitCode.USAGE);
-    const selection = await this.selectStack(flags, flags.stack);
+    const selection = await this.selectVariables(flags);
     const value = canAsk() ? await askHidden(`Value of ${name}: `) : await this.#piped(name);
     // A password manager that fails prints nothing.
     if (value === '') {

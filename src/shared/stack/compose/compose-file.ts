@@ -237,6 +237,8 @@ export type ProjectSummary = {
   readonly stack: string;
   /** `x-skein.context`. */
   readonly context: string | undefined;
+  /** Whether the files have `x-skein.variables: cluster`. */
+  readonly usesStoredVariables: boolean;
   /** The objects' names in the cluster, by their keys in the files, in any profile. */
   readonly names: Readonly<
     Record<'services' | 'networks' | 'volumes' | 'secrets' | 'configs', ReadonlyMap<string, string>>
@@ -277,7 +279,7 @@ export function readSummary(sources: Sources, around: FileContext): ProjectSumma
     secrets: new Map(namesOf('secrets')),
     configs: new Map(namesOf('configs')),
   };
-  return { stack, context, names };
+  return { stack, context, usesStoredVariables: offline.stored.isRequested, names };
 }
 
 /** Such an object has no short name, because a guess could name another object. */
