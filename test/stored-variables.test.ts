@@ -16,9 +16,10 @@ import { readComposeFiles } from '../src/shared/stack/compose/compose-file.ts';
 import { ConfigError } from '../src/shared/stack/problems.ts';
 import { envText } from '../src/shared/stack/source/env-text.ts';
 import { Dice } from './compose/dice.ts';
+import { composeConfig, hasCompose, NO_COMPOSE } from './compose/docker-compose.ts';
 import { generatedProject } from './compose/project.ts';
 import { NAMES } from './compose/variables.ts';
-import { RUNS_LONG } from './support/long.ts';
+import { longTest, RUNS_LONG } from './support/long.ts';
 
 const SEEDS = RUNS_LONG ? 500 : 50;
 const KEY = 'x-skein: { variables: cluster }';
@@ -37,6 +38,8 @@ const deployed = ({ services, networks, secrets, configs, volumes }: DesiredClus
   configs,
   volumes,
 });
+
+const isUnset = ({ text }: { readonly text: string }) => /is not set|neither stored/.test(text);
 
 /** False if the project is invalid with its file, or uses an unset variable, which the key makes an error. */
 async function isCompared(seed: number): Promise<boolean> {
@@ -97,7 +100,6 @@ async function isCompared(seed: number): Promise<boolean> {
     assert.deepEqual(deployed(result), deployed(expected), `seed ${seed}`);
     return true;
   } catch (error) {
-    const isUnset = ({ text }: { readonly text: string }) => /is not set|neither stored/.test(text);
     if (
       error instanceof ConfigError &&
       error.problems.some(isUnset) &&
@@ -120,32 +122,39 @@ const PIECES = [
   ...String.raw`' " \ \\ \n \' \" \$ \012 $ $$ $A # = : ${'`'} {{.A}} {{ } export 7 é 日本語 עברית 🔑`.split(
     ' ',
   ),
-  ...[
-    '${A}',
-    '${A:-b}',
-    '${',
-    ' ',
-    ' #',
-    '\n',
-    '\r',
-    '\r\n',
-    '\t',
-    '\x01',
-    '\x1a',
-    '\x1b[0m',
-    '\x7f',
-  ],
-  ...['\u0085', '\u00a0', '\u2028', '\ufeff', 'word', PEM],
+  '${A}',
+  '${A:-b}',
+  '${',
+  ' ',
+  ' #',
+  '\n',
+  '\r',
+  '\r\n',
+  '\t',
+  '\x01',
+  '\x1a',
+  '\x1b[0m',
+  '\x7f',
+  '\u0085',
+  '\u00a0',
+  '\u2028',
+  '\ufeff',
+  'word',
+  PEM,
 ];
+
+function generatedValues(seed: number): ReadonlyMap<string, string> {
+  const dice = new Dice(seed);
+  const texts = dice.times(100, 100, () => dice.times(0, 5, () => dice.pick(PIECES)).join(''));
+  return new Map([...PIECES, ...texts].map((text, at) => [`V${at}`, text]));
+}
 
 const expanded = (entry: string): string => entry.replaceAll(LITERAL_BRACES, '{{');
 
 test('[ENV10] any text survives an import, a deploy and an export', async () => {
   await using project = await openProject(socket.path);
   for (let seed = 1; seed <= SEEDS / 50; seed += 1) {
-    const dice = new Dice(seed);
-    const texts = dice.times(100, 100, () => dice.times(0, 5, () => dice.pick(PIECES)).join(''));
-    const values = new Map([...PIECES, ...texts].map((text, at) => [`V${at}`, text]));
+    const values = generatedValues(seed);
     const stack = ['--stack', `text${seed}`];
     await project.run('env:import', [...stack, '-'], new FakeTerminal({ input: envText(values) }));
     assert.deepEqual(await readVariables(cluster, `text${seed}`), values, `seed ${seed}`);
@@ -172,3 +181,22 @@ test('[ENV10] any text survives an import, a deploy and an export', async () => 
     }
   }
 });
+
+longTest(
+  '[ENV10] Docker Compose reads the same values from an export',
+  { skip: !hasCompose() && NO_COMPOSE },
+  async () => {
+    await using project = await openProject();
+    const values = generatedValues(1);
+    await project.write('.env', envText(values));
+    await project.write(
+      'compose.yaml',
+      'name: shop\nservices: { web: { image: app, env_file: .env } }',
+    );
+    const answer = await composeConfig(project.path, [], {});
+    assert.ok('json' in answer, JSON.stringify(answer));
+    // Compose prints a dollar sign twice.
+    const { services } = JSON.parse(answer.json.replaceAll('$$', '$'));
+    assert.deepEqual(services.web.environment, Object.fromEntries(values));
+  },
+);

@@ -1,5 +1,5 @@
 /** The flags that name Compose files, and the loading of those files. */
-import { delimiter, resolve } from 'node:path';
+import { basename, delimiter, resolve } from 'node:path';
 import { Flags } from '@oclif/core';
 import type { DesiredCluster } from '../../shared/stack/cluster-file.ts';
 import {
@@ -9,7 +9,7 @@ import {
   stackOf,
 } from '../../shared/stack/compose/compose-file.ts';
 import { fileKind } from '../../shared/stack/compose/kind.ts';
-import { readersOfDotEnv } from '../../shared/stack/compose/project/variables-key.ts';
+import { servicesReading } from '../../shared/stack/compose/project/variables-key.ts';
 import type { Source } from '../../shared/stack/compose/project/project.ts';
 import { type BuildFlags, scopeOf } from './images/flags.ts';
 import { machine } from './machine.ts';
@@ -151,24 +151,39 @@ export async function desiredStack(
       return { ...loaded, desired: stackOf(loaded) };
     },
   );
-  const { desired, outside, active } = result;
+  const { desired, outside } = result;
   if (fetched !== undefined) requireComparable(desired, fetched.stored);
   const notes = problemLines(desired.notes);
   if (flags.strict && notes.length > 0) {
     throw new CommandError(['--strict: the files contain keys that have no effect', ...notes]);
   }
   printFileNotes(terminal, noteLines(desired.notes));
-  if (fetched === undefined && around.envFiles?.some((path) => outside.isDotEnv(path)) === false)
-    terminal.err(dotEnvWarning(readersOfDotEnv(active, outside)));
+  terminal.err(fetched === undefined ? envFileWarning(result, around) : otherDotEnvWarning(result));
   const { relativeBinds, pwdBinds } = outside;
   return { ...desired, relativeBinds, pwdBinds, ...(fetched && { fetched }) };
 }
 
-const dotEnvWarning = (services: readonly string[]): string =>
-  services.length === 0
-    ? ''
-    : `Warning: --env-file does not replace "env_file: .env", so the values of .env go to ${namesText(services)}. ` +
-      'To give each stack its own, see "skein env import --help"\n';
+type Loaded = Pick<ReturnType<typeof loadComposeFiles>, 'active' | 'outside'>;
+
+function envFileWarning({ active, outside }: Loaded, { envFiles }: FileContext): string {
+  if (envFiles === undefined || envFiles.some((path) => outside.isDotEnv(path))) return '';
+  const services = servicesReading(active, (path) => outside.isDotEnv(path));
+  if (services.length === 0) return '';
+  return (
+    `Warning: --env-file does not replace "env_file: .env", so the values of .env go to ${namesText(services)}. ` +
+    'To give each stack its own, see "skein env import --help"\n'
+  );
+}
+
+function otherDotEnvWarning({ active, outside }: Loaded): string {
+  const isOther = (path: string): boolean => basename(path) === '.env' && !outside.isDotEnv(path);
+  const services = servicesReading(active, isOther);
+  if (services.length === 0) return '';
+  return (
+    `Warning: the values of another directory's .env go to ${namesText(services)}; ` +
+    'the stored variables replace only the .env beside the first Compose file\n'
+  );
+}
 
 /** Says where the variables are from, if they are not from `.env`. */
 export function printVariables(terminal: Terminal, { fetched }: ProjectStack): void {

@@ -145,8 +145,8 @@ export class Outside {
     return this.pathOf(name) === this.pathOf('.env');
   }
 
-  /** The file on this machine may have the values of another stack. */
-  #refuseDotEnv(name: string): void {
+  /** The file on this machine may have the values of another stack. @throws SyntaxProblem */
+  refuseDotEnv(name: string): void {
     if (this.#stored === undefined || !this.isDotEnv(name)) return;
     throw new SyntaxProblem(
       'cannot use the file .env: the stored variables replace it; pass them with "env_file: .env"',
@@ -210,7 +210,7 @@ export class Outside {
    * @throws SyntaxProblem if it cannot be read
    */
   file(name: string, place: SourcePosition): Uint8Array {
-    this.#refuseDotEnv(name);
+    this.refuseDotEnv(name);
     const bytes = this.#read(name, place, []);
     return bytes ?? new Uint8Array();
   }
@@ -240,7 +240,7 @@ export class Outside {
 
   /** Resolves the source of a relative bind mount, and notes it in `relativeBinds`. */
   bind(written: Mount): Mount {
-    this.#refuseDotEnv(written.source);
+    this.refuseDotEnv(written.source);
     const mount = { ...written, source: this.pathOf(written.source) };
     const start = written.source.startsWith('~') ? '~' : '.';
     this.relativeBinds.set(bindKey(mount), this.#nameOf(mount.source, start));

@@ -83,11 +83,17 @@ test('[ENV9] the file .env cannot reach a container in another way', async (t) =
   await importText('SECRET_1=live');
   for (const text of [
     web('volumes: ["./.env:/app/.env"]'),
+    web('build: { secrets: [env] }', 'name: shop\nsecrets: { env: { file: .env } }').replace(
+      'image: app, ',
+      '',
+    ),
     web('secrets: [env]', 'name: shop\nsecrets: { env: { file: .env } }'),
   ]) {
     await write('compose.yaml', text);
     await assert.rejects(deploy(), /cannot use the file .env/);
   }
+  await write('compose.yaml', web('env_file: [{ path: sub/.env, required: false }]'));
+  assert.match((await deploy()).stderr, /another directory's .env go to web/);
   await write('other.yaml', FILE);
   await write('compose.yaml', 'name: shop\ninclude: [other.yaml]');
   await assert.rejects(deploy(), /other.yaml has x-skein.variables/);

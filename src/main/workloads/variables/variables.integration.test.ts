@@ -7,6 +7,7 @@ import { test } from 'node:test';
 import { filesContaining } from '../../../../test/support/files-containing.ts';
 import { Nodes, STEADY_LEADER, TIMEOUT_MS } from '../../../../test/support/nodes.ts';
 import { until } from '../../../../test/support/until.ts';
+import type { Cluster } from '../../../shared/client/cluster.ts';
 import { TOKEN_ROLES } from '../../../shared/model/tokens.ts';
 import { containerOf } from '../../../shared/spec/edit.ts';
 import { NodeRole } from '../../../shared/wire/gen/types.ts';
@@ -37,6 +38,27 @@ const isAllowed = (call: Promise<unknown>): Promise<boolean> =>
     },
   );
 
+async function allowedCalls({ variables }: Cluster, stack: string): Promise<string> {
+  const calls = {
+    list: async () => {
+      const listed = await variables.ListVariables({ stack });
+      assert.deepEqual(
+        listed.variables.map((each) => `${each.name}=${each.value}`),
+        ['KEY=', 'STACK='],
+      );
+    },
+    get: async () => {
+      const read = await variables.GetVariables({ stack });
+      assert.equal(read.variables[1]?.value, stack);
+    },
+    set: () => variables.SetVariables({ stack, variables: [{ name: 'NEW', value: 'v' }] }),
+    remove: () => variables.RemoveVariables({ stack, names: ['NEW'] }),
+  };
+  const done: string[] = [];
+  for (const [what, call] of Object.entries(calls)) if (await isAllowed(call())) done.push(what);
+  return done.join(' ');
+}
+
 test('stored variables', async (t) => {
   await using directory = await mkdtempDisposable(join(tmpdir(), 'skein-variables-'));
   const nodes = new Nodes(directory.path, STEADY_LEADER);
@@ -64,37 +86,17 @@ test('stored variables', async (t) => {
   }
 
   await t.test("[ENV1] an admin writes, the stack's deployer reads, and all list", async () => {
-    const allowed: Record<string, string> = {};
+    const allowed: [string, string][] = [];
     for (const role of TOKEN_ROLES) {
       for (const limit of role === 'deployer' ? ['shop'] : ['shop', '']) {
         const name = `${role}-${limit || 'all'}`;
         await createToken(admin, { name, role, stack: limit });
         using client = connect(await socketOf(name));
-        for (const stack of ['shop', 'Shop']) {
-          const { variables } = client;
-          const calls = {
-            list: async () => {
-              const listed = await variables.ListVariables({ stack });
-              assert.deepEqual(
-                listed.variables.map((each) => `${each.name}=${each.value}`),
-                ['KEY=', 'STACK='],
-              );
-            },
-            get: async () => {
-              const read = await variables.GetVariables({ stack });
-              assert.equal(read.variables[1]?.value, stack);
-            },
-            set: () => variables.SetVariables({ stack, variables: [{ name: 'NEW', value: 'v' }] }),
-            remove: () => variables.RemoveVariables({ stack, names: ['NEW'] }),
-          };
-          const done: string[] = [];
-          for (const [what, call] of Object.entries(calls))
-            if (await isAllowed(call())) done.push(what);
-          if (done.length > 0) allowed[`${name} ${stack}`] = done.join(' ');
-        }
+        for (const stack of ['shop', 'Shop'])
+          allowed.push([`${name} ${stack}`, await allowedCalls(client, stack)]);
       }
     }
-    assert.deepEqual(allowed, {
+    assert.deepEqual(Object.fromEntries(allowed.filter(([, calls]) => calls !== '')), {
       'viewer-shop shop': 'list',
       'viewer-all shop': 'list',
       'viewer-all Shop': 'list',

@@ -262,6 +262,7 @@ class BuildReader {
 
   #path(key: string, written: string): string {
     try {
+      this.#outside.refuseDotEnv(written);
       return this.#outside.pathOf(written);
     } catch (error) {
       if (!(error instanceof SyntaxProblem)) throw error;

@@ -49,11 +49,14 @@ function unavailableIn(text: Tree, outside: Outside): readonly string[] {
   return [...names];
 }
 
-/** The services whose `env_file` names the `.env` beside the first file. */
-export const readersOfDotEnv = (file: Tree, outside: Outside): readonly string[] =>
+/** The services that have such an `env_file`. */
+export const servicesReading = (
+  file: Tree,
+  isMatch: (path: string) => boolean,
+): readonly string[] =>
   [...entriesOf(treeAt(file, ['services']))].flatMap(([name, { value }]) =>
     itemsOf(treeAt(value, ['env_file'])).some((item) =>
-      outside.isDotEnv(wordOf(item) ?? textOf(item, 'path') ?? ''),
+      isMatch(wordOf(item) ?? textOf(item, 'path') ?? ''),
     )
       ? name
       : [],
