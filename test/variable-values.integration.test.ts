@@ -27,7 +27,7 @@ const EXEMPT = {
     'config:inspect env:export network:inspect secret:inspect service:inspect stack:config task:inspect volume:inspect',
   "passes on a program's output, or a connection":
     'console cp dial-stdio exec logs port-forward run service:logs stack:logs',
-  'runs or sets up a node': `cluster:init cluster:upgrade companion down leave manager node:add node:equip
+  'runs or sets up a node': `cluster:init cluster:patch cluster:upgrade companion down leave manager node:add node:equip
     node:retire node:unequip takeover up worker cluster:apply cluster:export`,
   'needs nodes with real data': `backup:after-restore backup:check backup:create backup:drill backup:ls
     backup:restore volume:adopt volume:cancel volume:confirm volume:failover volume:move volume:reset
