@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { drainWithVolumes } from '../../../src/main/workloads/volumes/moves/begin.ts';
-import { reset, setMode } from '../../../src/main/workloads/volumes/operations.ts';
+import { adopt, reset, setMode } from '../../../src/main/workloads/volumes/operations.ts';
 import { updatePolicy, volumeRecords } from '../../../src/main/workloads/volumes/stored.ts';
 import { diskPlugin } from '../../../src/shared/model/nodes/disk-space.ts';
 import { timestampOf } from '../../../src/shared/model/time.ts';
@@ -513,4 +513,21 @@ test('[VMOV10] a reset keeps the last copy of a lost volume', async () => {
   await cluster.pass(120);
   assert.equal(copy(), before ?? 'a copy');
   assert.equal(cluster.where().length, 1);
+});
+
+test('[VMOV142] a volume that moves with one that is adopted after the commit is still swapped in', async () => {
+  for (const name of ['data', 'logs']) {
+    const cluster = await MovingCluster.withDb({ also: 'logs' });
+    await cluster.move();
+    await cluster.until(
+      'the commit',
+      () => cluster.record().operation?.step === VolumeOperationStep.SWAPPING,
+    );
+    const { engine } = cluster.home();
+    engine.volumes.set(name, 'by hand');
+    cluster.accept(name, (data) => data === 'by hand');
+    await cluster.write((tx) => adopt(tx, cluster.record(name).id, engine.id, cluster.env.nowMs()));
+    await cluster.settle();
+    assert.deepEqual(cluster.where(), [engine.id]);
+  }
 });

@@ -253,6 +253,22 @@ function logEnd({ log }: Context, { name, operation }: Operated, decision: Chang
 }
 
 /**
+ * After the commit, an adopt or a reset ends the operation only for its own volume. The others have their new home,
+ * where a task would find other data or none without the swap. They get a new job, which lacks that volume (VMOV142).
+ */
+function callOffVoid(context: Context, part: Members, decision: Change): Action {
+  const ended = part.filter((member) => whyVoid(context.view, member) !== undefined);
+  if (ended.length === 0) return carryOut(context, part, decision);
+  const rest = part.filter((member) => !ended.includes(member));
+  const actions = [carryOut(context, ended, decision), carryOut(context, rest, { do: 'repeat' })];
+  return {
+    write: (tx) => {
+      for (const { write } of actions) write?.(tx);
+    },
+  };
+}
+
+/**
  * Carries out what one part has decided (BAK40). Until the commit, the parts advance only together, and the failure
  * of one ends all. Afterwards each swaps by itself, and the stack stays stopped until the last has done so.
  */
@@ -262,6 +278,8 @@ function coordinate(
   operation: VolumeOperation,
   decision: Change,
 ): Action {
+  if (operation.step === SWAPPING && decision.do === 'call off')
+    return callOffVoid(context, part, decision);
   const all = membersOf(context.view, operation.id);
   if (operation.step === SWAPPING || all.length === part.length)
     return carryOut(context, part, decision);
