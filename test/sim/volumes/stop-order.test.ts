@@ -59,3 +59,52 @@ test('[VMOV140] a slow dependent that a drain stops does not keep the services o
   await cluster.until('the move', () => cluster.home().engine !== engine);
   await cluster.settle();
 });
+
+/** `web` has its own volume, on the node of `db` or on another. */
+async function withUploads(where: 'together' | 'apart'): Promise<MovingCluster> {
+  const cluster = await MovingCluster.withDb({}, 1n, 4);
+  const excluded = where === 'together' ? cluster.others() : [cluster.home()];
+  for (const { engine } of excluded) await cluster.setNode(engine.id, { availability: PAUSE });
+  await cluster.deploy('web', { volume: 'uploads', serviceLabels: needing('db') });
+  await cluster.pass(10);
+  for (const { engine } of excluded) await cluster.setNode(engine.id, { availability: ACTIVE });
+  return cluster;
+}
+
+test('[VMOV141] a drain does not stop an application with a volume while its moved database is starting', async () => {
+  const cluster = await withUploads('together');
+  const { engine } = cluster.home();
+  const [web] = cluster.wanted('web');
+  // So that `db` moves first.
+  await cluster.move();
+  await cluster.setNode(engine.id, { availability: DRAIN });
+  for (const other of cluster.engines) other.staysStarting = () => true;
+  await cluster.pass(120);
+  assert.notEqual(cluster.home().engine, engine);
+  assert.equal(cluster.wanted('web')[0]?.id, web?.id);
+  for (const other of cluster.engines) other.staysStarting = () => false;
+  cluster.home().engine.crash(cluster.home().engine.running[0] ?? assert.fail());
+  await cluster.until('web moves', () => cluster.home('uploads').engine !== engine, 60);
+});
+
+test('[SVC130] a failover waits neither for a dependent nor for the move that this dependent holds up', async () => {
+  const cluster = await withUploads('apart');
+  await cluster.setCopies(1);
+  await cluster.pass(30);
+  const [home, { engine }] = [cluster.home(), cluster.home('uploads')];
+  const [web] = engine.running;
+  const stops = (name: string) => () =>
+    cluster.record(name).operation?.step === VolumeOperationStep.STOPPING;
+  engine.stopMs = 90_000;
+  await cluster.move('', 'uploads');
+  await cluster.pass(1);
+  await cluster.move();
+  await cluster.until('both moves stop', () => stops('uploads')() && stops('data')());
+  await cluster.pass(5);
+  assert.deepEqual(cluster.where('db'), [home.engine.id]);
+  home.kill(false);
+  await cluster.pass(25);
+  await cluster.failOver();
+  await cluster.settle();
+  assert.ok(web?.isRunning);
+});

@@ -69,13 +69,16 @@ const namingIn = (view: View) => (name: string) =>
       needsOf(spec.annotations.labels).some((need) => need.name.toLowerCase() === name),
     );
 
+export const dependentsOf = (view: View, service: Service): readonly Service[] =>
+  stoppedBefore(service, namingIn(view));
+
 /** A leaving task that may need this service to finish its work. */
 export function leavingBefore(
   view: View,
   service: Service,
   nowMs: number,
 ): EarlierTask | undefined {
-  const earlier = [...stoppedBefore(service, namingIn(view)), ...haltedBefore(view, service)];
+  const earlier = [...dependentsOf(view, service), ...haltedBefore(view, service)];
   for (const other of earlier) {
     for (const row of view.tasks.byService(other.id)) {
       if (!isAlive(view, row) || !isLeaving(view, other, row)) continue;
