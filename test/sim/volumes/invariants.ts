@@ -4,7 +4,11 @@ import type { Commit } from '../../../src/main/cluster/store/transaction.ts';
 import { copyHistories, volumeRecords } from '../../../src/main/workloads/volumes/stored.ts';
 import { unknownCopiesOf } from '../../../src/shared/model/data/unknown-copies.ts';
 import { TaskState } from '../../../src/shared/wire/gen/types.ts';
-import { VolumeOperationKind } from '../../../src/shared/wire/gen/volume_records.ts';
+import {
+  VolumeOperationKind,
+  type VolumeRecord,
+  VolumeRecordState,
+} from '../../../src/shared/wire/gen/volume_records.ts';
 import type { VolumeCluster } from './cluster.ts';
 import { type Container, mountsOf, type SimulatedEngine } from './engine.ts';
 
@@ -99,6 +103,7 @@ export class LastWrites {
     for (const { value } of changes.flatMap((change) => volumeRecords.of(change) ?? [])) {
       const { name, epoch, operation } = value;
       const ledger = this.#ledgers.get(name);
+      if (ledger?.epoch === epoch) this.#noteCreation(ledger, value);
       if (ledger === undefined || epoch <= ledger.epoch) continue;
       ledger.epoch = epoch;
       if (operation?.epoch !== epoch) {
@@ -115,6 +120,13 @@ export class LastWrites {
         this.#note(ledger, accepted());
       }
     }
+  }
+
+  /** A volume has data once a task has prepared it (VOL1), even if that task then only waits. A copy may have that data. */
+  #noteCreation(ledger: Ledger, { name, state, home }: VolumeRecord): void {
+    if (ledger.accepted !== undefined || state !== VolumeRecordState.BOUND) return;
+    ledger.holder = this.#cluster.engines.find(({ id }) => id === home?.nodeId);
+    this.#note(ledger, [ledger.holder?.volumes.get(name)]);
   }
 
   #note(ledger: Ledger, data: Candidates): void {
