@@ -9,11 +9,12 @@ import { GroupStage } from '../leader/group.ts';
 import { Choices } from '../leader/choices.ts';
 import { linesOf } from '../leader/print.ts';
 import type { RunResult } from '../leader/simulation.ts';
-import { checkStopOrder, needing } from '../stop-order.ts';
+import { checkStopOrder } from '../stop-order.ts';
 import type { Listen } from '../trace.ts';
 import { EPOCH_MS, errorOf, World } from '../world.ts';
 import { Application } from './application.ts';
 import { type Options, VolumeCluster } from './cluster.ts';
+import { Dependencies } from './dependencies.ts';
 import type { SimulatedEngine } from './engine.ts';
 import { checkSingleWriter, forbidUnknownCopies, LastWrites } from './invariants.ts';
 import { JobRunner } from './job-runner.ts';
@@ -24,19 +25,28 @@ const GROUP_EVERY = 10n;
 const PLAIN_EVERY = 3n;
 /** Two seeds in seven run the application, with every kind of data, instead of every operation on named volumes. */
 const hasApplication = (seed: bigint): boolean => seed % 7n >= 5n;
+/** Four in eleven of the others have `depends_on`. */
+const hasDependencies = (seed: bigint): boolean =>
+  !hasApplication(seed) && [2n, 3n, 4n, 5n].includes(seed % 11n);
 const EVENTS = 60;
 const PAUSES_MS = [0, 30, 300, 1000, 4000, 10_000, 30_000] as const;
+/** Longer than the trial of a moved service (VMOV12), which a move may wait for. */
+const STOPS_END_MS = 15 * 60_000;
 const { ACTIVE, PAUSE, DRAIN } = NodeSpecAvailability;
 
+type Replicas = NonNullable<Options['replicas']>;
+type Services = Readonly<Record<string, { volume: string; replicas: Replicas[]; last: Replicas }>>;
+
 /** Two services share `data`; the global one is not tracked, but has one writer at a time too. */
-const SERVICES: Readonly<Record<string, { volume: string; replicas: Options['replicas'][] }>> = {
-  db: { volume: 'data', replicas: [1, 1, 1, 0] },
-  backup: { volume: 'data', replicas: [1, 0] },
-  queue: { volume: 'queue-{{.Task.Slot}}', replicas: [0, 1, 2, 3] },
-  agent: { volume: 'spool', replicas: ['global'] },
+const SERVICES: Services = {
+  db: { volume: 'data', replicas: [1, 1, 1, 0], last: 1 },
+  backup: { volume: 'data', replicas: [1, 0], last: 1 },
+  queue: { volume: 'queue-{{.Task.Slot}}', replicas: [0, 1, 2, 3], last: 3 },
+  agent: { volume: 'spool', replicas: ['global'], last: 'global' },
 };
-/** In one run of four, until the faults end. `LastWrites` cannot follow a tracked volume whose task only waits. */
-const NEEDS: Readonly<Record<string, string>> = { agent: 'db' };
+/** Only in the runs with dependencies. */
+const WEB: Services = { web: { volume: 'uploads', replicas: [1, 1, 1, 0], last: 1 } };
+const STACK_POLICY = 'stack:shop';
 const TRACKED = ['data', 'logs', 'queue-1', 'queue-2', 'queue-3'];
 
 /** The events that give up no data. */
@@ -82,7 +92,9 @@ class Run {
   /** So do moves into and out of pools, which the nodes of even seeds have. */
   readonly #pools: Choices | undefined;
 
-  readonly #needs: typeof NEEDS;
+  readonly #dependencies: Dependencies | undefined;
+  readonly #services: Services = SERVICES;
+  readonly #tracked: readonly string[] = TRACKED;
   readonly #operator: Operator;
   readonly #application: Application | undefined;
   readonly #runners = new Map<string, JobRunner>();
@@ -93,9 +105,13 @@ class Run {
     this.#standbyFaults = new Choices(seed << 20n);
     const count = (what: string): void => this.#count(what);
     this.#application = hasApplication(seed) ? new Application(cluster, random, count) : undefined;
-    const lastWrites = new LastWrites(cluster, this.#application ? [] : TRACKED);
+    if (hasDependencies(seed)) {
+      this.#dependencies = new Dependencies(random, ['backup', 'queue', 'agent']);
+      this.#services = { ...SERVICES, ...WEB };
+      this.#tracked = [...TRACKED, 'uploads'];
+    }
+    const lastWrites = new LastWrites(cluster, this.#application ? [] : this.#tracked);
     forbidUnknownCopies(cluster);
-    this.#needs = seed % 4n === 1n ? NEEDS : {};
     const { store, nowMs } = cluster.stage;
     store.watch((commit) => {
       try {
@@ -122,13 +138,14 @@ class Run {
     const random = this.#random;
     await cluster.open(random.pick([0, 1, 5]));
     for (const runner of this.#runners.values()) runner.start();
+    if (this.#dependencies) await this.#deployStack(this.#dependencies);
     for (let i = 0; i < EVENTS; i += 1) {
       await cluster.world.pass(random.pick(PAUSES_MS));
       if (!cluster.stage.leader().isLeading) cluster.stage.begin();
       for (const engine of cluster.engines) if (random.chance(20)) this.#reconnect(engine);
       this.#disturbStandbys();
       if (this.#pools?.chance(15)) {
-        const names = this.#application ? ['files', 'index'] : TRACKED;
+        const names = this.#application ? ['files', 'index'] : this.#tracked;
         await this.#unlessRefused(this.#operator.relocate(this.#pools.pick(names)));
         await cluster.world.pass(this.#pools.pick(PAUSES_MS));
       }
@@ -152,7 +169,7 @@ class Run {
 
   #disturbStandbys(): void {
     const random = this.#standbyFaults;
-    for (const name of TRACKED) {
+    for (const name of this.#tracked) {
       const { standbys = [], operation } = this.#cluster.records(name)[0] ?? {};
       for (const { place, directory } of standbys) {
         const runner = this.#runners.get(place?.nodeId ?? '');
@@ -176,9 +193,9 @@ class Run {
     const { stage, world } = cluster;
     const random = this.#random;
     const engine = random.pick(cluster.engines);
-    const service = random.pick(Object.keys(SERVICES));
+    const service = random.pick(Object.keys(this.#services));
     const volume = random.pick(
-      this.#application ? ['files', 'index'] : ['data', 'data', 'data', ...TRACKED],
+      this.#application ? ['files', 'index'] : ['data', 'data', 'data', ...this.#tracked],
     );
     const operator = this.#operator;
     const home = cluster.records(volume)[0]?.home?.nodeId ?? engine.id;
@@ -247,21 +264,27 @@ class Run {
       : random.pick(isBusy && random.chance(45) ? interruptions : choices);
   }
 
-  /** A second volume, which has to stay with the first. Only a move can reunite them. */
-  #also(name: string): Options {
-    return name === 'db' && this.#runners.size > 0 ? { also: 'logs' } : {};
+  #optionsOf(name: string): Options {
+    const { volume = '' } = this.#services[name] ?? {};
+    // A second volume, which has to stay with the first. Only a move can reunite them.
+    const also = name === 'db' && this.#runners.size > 0 && { also: 'logs' };
+    return { volume, ...also, ...this.#dependencies?.optionsOf(name) };
   }
 
-  #deploy(name: string, image = this.#random.pick(['a', 'b', 'c', 'missing'])): Promise<void> {
-    const { volume = '', replicas = [] } = SERVICES[name] ?? {};
-    const need = this.#needs[name];
-    return this.#cluster.deploy(name, {
-      volume,
-      ...this.#also(name),
-      ...(need !== undefined && { serviceLabels: needing(need) }),
-      image,
-      replicas: this.#random.pick(replicas) ?? 1,
-    });
+  #deploy(name: string): Promise<void> {
+    const image = this.#random.pick(['a', 'b', 'c', 'missing']);
+    const replicas = this.#random.pick(this.#services[name]?.replicas ?? []);
+    return this.#cluster.deploy(name, { ...this.#optionsOf(name), image, replicas });
+  }
+
+  /** In the runs that skip the deploys, many tasks create their volume and then only wait. */
+  async #deployStack({ hasStackCopies }: Dependencies): Promise<void> {
+    if (hasStackCopies) await this.#operator.setCopies(STACK_POLICY, 1);
+    if (this.#random.chance(30)) return;
+    for (const [name, { last }] of Object.entries(this.#services)) {
+      const replicas = last === 'global' ? last : 1;
+      await this.#cluster.deploy(name, { ...this.#optionsOf(name), replicas });
+    }
   }
 
   /** While faults last, a task that waits for the node of its volume says so. */
@@ -295,6 +318,7 @@ class Run {
     for (const engine of cluster.engines) this.#reconnect(Object.assign(engine, { stopMs: 100 }));
     await world.pass(120_000);
     await cluster.untilLed();
+    if (this.#dependencies) await this.#checkStopsEnd();
     for (const { id } of cluster.engines) await cluster.setNode(id, { availability: ACTIVE });
     await (this.#application?.checkRest(this.#runners.size > 0) ?? this.#checkServices());
     const index = stage.store.appliedIndex;
@@ -302,29 +326,44 @@ class Run {
     assert.equal(stage.store.appliedIndex, index, 'something is written at rest');
   }
 
+  /** No move or drain waits for another forever. Activating the nodes, or a deploy, would hide that. */
+  async #checkStopsEnd(): Promise<void> {
+    const { stage, world, engines } = this.#cluster;
+    const unfinished = (): string[] => [
+      ...this.#tracked.filter((name) => this.#cluster.records(name)[0]?.operation !== undefined),
+      ...engines
+        .filter(({ id }) =>
+          stage.store.view((view) => view.nodes.get(id)?.spec.availability === DRAIN),
+        )
+        .flatMap(({ running }) => running.map(({ task }) => task.id)),
+    ];
+    for (let ms = 0; ms < STOPS_END_MS && unfinished().length > 0; ms += 10_000)
+      await world.pass(10_000);
+    assert.deepEqual(unfinished(), [], 'an operation or a drain does not end');
+  }
+
   async #checkServices(): Promise<void> {
     const cluster = this.#cluster;
     const { world } = cluster;
-    for (const name of TRACKED) await this.#operator.setCopies(name, 0);
+    for (const name of this.#tracked) await this.#operator.setCopies(name, 0);
+    if (this.#dependencies?.hasStackCopies) await this.#operator.setCopies(STACK_POLICY, 0);
     await world.pass(10_000);
-    const sizes = { db: 1, backup: 1, queue: 3, agent: 'global' } as const;
-    for (const [name, replicas] of Object.entries(sizes)) {
-      const { volume = '' } = SERVICES[name] ?? {};
+    for (const [name, { last: replicas }] of Object.entries(this.#services)) {
       // An update goes on past the slots whose volume is missing.
       const update = { parallelism: 0, failureAction: 1 } as const;
-      await cluster.deploy(name, { volume, ...this.#also(name), image: 'last', replicas, update });
+      await cluster.deploy(name, { ...this.#optionsOf(name), image: 'last', replicas, update });
     }
     await world.pass(180_000);
     // A task finds one missing volume at a time.
     for (let round = 0; round < 3; round += 1) {
-      await this.#operator.repair(TRACKED);
+      await this.#operator.repair(this.#tracked);
       await world.pass(120_000);
     }
-    for (const [name, replicas] of Object.entries(sizes)) {
+    for (const [name, { last: replicas }] of Object.entries(this.#services)) {
       const count = replicas === 'global' ? cluster.engines.length : replicas;
       assert.equal(cluster.runsOn(name).length, count, `containers of ${name}`);
     }
-    for (const name of TRACKED.filter((each) => each !== 'logs' || this.#runners.size > 0))
+    for (const name of this.#tracked.filter((each) => each !== 'logs' || this.#runners.size > 0))
       assert.equal(cluster.records(name).length, 1, `records of ${name}`);
   }
 }
