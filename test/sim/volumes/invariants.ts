@@ -52,6 +52,7 @@ type Ledger = {
   epoch: number;
   /** Whether a user has ever given up data. */
   wasReplaced: boolean;
+  /** By the hosts' clock, like the time that a failover states. */
   readonly history: { readonly atMs: number; readonly data: Candidates }[];
   /** What users have asked for since the last adopt or reset: the data that each operation may bring. */
   readonly asked: Map<string, () => Candidates>;
@@ -131,7 +132,7 @@ export class LastWrites {
 
   #note(ledger: Ledger, data: Candidates): void {
     ledger.accepted = data;
-    ledger.history.push({ atMs: this.#cluster.stage.nowMs(), data });
+    ledger.history.push({ atMs: this.#cluster.world.time.nowMs(), data });
   }
 
   #write(): void {
@@ -145,7 +146,7 @@ export class LastWrites {
         if (ledger?.holder === engine) this.#note(ledger, [data]);
         // A reset deletes nothing, so a copy can contain what the old task writes while it stops.
         else if (ledger?.accepted === undefined)
-          ledger?.history.push({ atMs: this.#cluster.stage.nowMs(), data: [data] });
+          ledger?.history.push({ atMs: this.#cluster.world.time.nowMs(), data: [data] });
       }
     }
   }
