@@ -37,7 +37,7 @@ export const VOLUME_BUGS: Readonly<Record<string, Bug>> = {
   },
   'volume-operation-not-void': {
     what: 'an operation continues after an adopt or a reset',
-    seed: 73,
+    seed: 7,
     file: `${MOVES}/operate.ts`,
     changes: [{ right: 'epoch !== operation.epoch || isMoved', wrong: 'false' }],
   },
