@@ -68,7 +68,7 @@ export const backupJson = (backup: VolumeBackup) => ({
 });
 
 function releaseText({ release = 0, unfinishedRelease = 0 } = {}): string {
-  if (unfinishedRelease > 0) return `${unfinishedRelease} (unfinished)`;
+  if (unfinishedRelease > 0) return `${unfinishedRelease} (deploying or failed)`;
   return release === 0 ? '' : String(release);
 }
 

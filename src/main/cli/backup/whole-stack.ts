@@ -291,7 +291,7 @@ async function* releaseNotes(
   const name = release === 0 ? 'an earlier release' : `release ${release}`;
   const belongs = `this data belongs to ${name} of stack ${stack}`;
   if (point.unfinishedRelease > 0)
-    yield `Warning: release ${point.unfinishedRelease} was unfinished during this backup, so the data may have a part of its migrations`;
+    yield `Warning: release ${point.unfinishedRelease} was being deployed or had failed at the time of this backup, so the data may have some of its migrations`;
   if (way === undefined || way.jobs.length === 0) {
     if (release > 0) yield `Note: ${belongs}`;
     return;

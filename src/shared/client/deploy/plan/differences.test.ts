@@ -42,7 +42,7 @@ test('a plan shows all settings that are added, and none that are unset', () => 
 test('a plan says in words that a service begins or ceases to wait for a job', () => {
   const labels = { 'com.skein.depends-on.migrate': 'completed' };
   const [free, waiting] = [ServiceSpec.create(), ServiceSpec.create({ annotations: { labels } })];
-  assert.deepEqual(differencesOf(waiting, free), ['do not wait for job migrate']);
+  assert.deepEqual(differencesOf(waiting, free), ['start without a run of job migrate']);
   assert.deepEqual(differencesOf(free, waiting), ['wait for job migrate']);
 });
 

@@ -163,7 +163,7 @@ function changeText(name: string, before: Json, after: Json): string {
   const [, job] = DEPENDENCY.exec(name) ?? [];
   if (job !== undefined && after === 'completed') return `wait for job ${job}`;
   if (job !== undefined && before === 'completed' && after === null)
-    return `do not wait for job ${job}`;
+    return `start without a run of job ${job}`;
   return `${name}: ${shown(before)} -> ${shown(after)}`;
 }
 
