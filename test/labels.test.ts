@@ -81,7 +81,7 @@ test("the manual's tables of labels are up to date", () => {
     Effect: ({ meaning }) => meaning,
     'A deployer may set it': deployerText,
   });
-  checkPage('docs/contributing/internal-labels.md', INTERNAL, {
+  checkPage('docs/reference/internal-labels.md', INTERNAL, {
     Label: nameOf,
     On: carriersOf,
     Meaning: ({ meaning }) => meaning,

@@ -70,6 +70,8 @@ test('relative links and their anchors resolve in all Markdown files', () => {
   assert.deepEqual(broken, []);
 });
 
+const PAGE_PATH = /\b(?:bench|docs|test)\/[\w/-]+\.(?:md|png|svg)(?:#[\w-]+)?/g;
+
 test('pages and pictures that any file mentions exist', () => {
   const files = filesMatching(
     '{*.md,.gitattributes}',
@@ -77,10 +79,7 @@ test('pages and pictures that any file mentions exist', () => {
     'test/**/*.{ts,md}',
   );
   const mentions = files.flatMap((path) =>
-    [...read(path).matchAll(/\bdocs\/[\w/-]+\.(?:md|png|svg)(?:#[\w-]+)?/g)].map(([page]) => ({
-      path,
-      page,
-    })),
+    [...read(path).matchAll(PAGE_PATH)].map(([page]) => ({ path, page })),
   );
   assert.ok(mentions.length > 0);
   assert.deepEqual(
@@ -89,16 +88,27 @@ test('pages and pictures that any file mentions exist', () => {
   );
 });
 
-test('the index links to every page of the manual', () => {
-  const linked = new Set(relativeLinksOf(read('docs/README.md')).map((link) => join('docs', link)));
+test("the index links to every page of the manual, or CONTRIBUTING.md to a contributor's", () => {
+  const linked = new Set([
+    ...relativeLinksOf(read('docs/README.md')).map((link) => join('docs', link)),
+    ...relativeLinksOf(read('CONTRIBUTING.md')).filter((link) =>
+      link.startsWith('docs/contributing/'),
+    ),
+  ]);
+  assert.ok(linked.has('CONTRIBUTING.md'));
   assert.deepEqual(
     filesMatching('docs/**/*.md').filter((path) => !linked.has(path)),
     ['docs/README.md'],
   );
 });
 
-test('the tests that SECURITY.md cites exist', () => {
-  const cited = read('SECURITY.md').match(/(?<=`)[\w/.-]+\.test\.ts(?=`)/g) ?? assert.fail();
+test('every section of guarantees in SECURITY.md has tests, and they exist', () => {
+  const page = read('docs/contributing/security-tests.md');
+  assert.deepEqual(
+    page.match(/(?<=^\| \[)Against [^\]]+(?=\].*\.test\.ts`)/gm),
+    read('SECURITY.md').match(/(?<=^#### )Against .+/gm) ?? assert.fail(),
+  );
+  const cited = page.match(/(?<=`)[\w/.-]+\.test\.ts(?=`)/g) ?? assert.fail();
   assert.deepEqual(
     cited.filter((path) => !resolves(path)),
     [],

@@ -1,4 +1,4 @@
-# Publishes a release for a tag such as v0.3.0. See "Make a release" in CONTRIBUTING.md.
+# Publishes a release for a tag such as v0.3.0. See "Make a release" in docs/contributing/recipes.md.
 name: Release
 
 on:

@@ -1,4 +1,4 @@
-/** A compressed year of a small manager. See "The compressed year" in docs/contributing/testing.md. */
+/** A compressed year of a small manager. See "The compressed year" in test/e2e/README.md. */
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { test } from 'node:test';

@@ -1,4 +1,4 @@
-/** Sends the same exchanges through Skein's proxy and through Caddy. docs/contributing/proxy-and-caddy.md says how to run more. */
+/** Sends the same exchanges through Skein's proxy and through Caddy. test/proxy/README.md says how to run more. */
 import assert from 'node:assert/strict';
 import { existsSync, readFileSync } from 'node:fs';
 import { after, before, describe, test } from 'node:test';
@@ -22,10 +22,7 @@ const skip =
 const options = { timeout: 60_000 };
 
 test('[EDG45] the manual lists the differences that are tested', () => {
-  const page = readFileSync(
-    new URL('../../docs/contributing/proxy-and-caddy.md', import.meta.url),
-    'utf8',
-  );
+  const page = readFileSync(new URL('README.md', import.meta.url), 'utf8');
   const rows = Array.from(page.matchAll(/^\| ([^|]*) \|(?! Skein \|)/gm), ([, title]) => title);
   assert.deepEqual(
     rows,

@@ -124,13 +124,10 @@ test('every bug can still be planted', async () => {
 });
 
 test('the documentation names every bug, and the seed that finds it', async () => {
-  const page = await readFile(
-    new URL('../../docs/contributing/simulation.md', import.meta.url),
-    'utf8',
-  );
+  const page = await readFile(new URL('README.md', import.meta.url), 'utf8');
   for (const [name, { what, seed }] of Object.entries(ALL_BUGS)) {
     const row = `| \`${name}\` | ${what} | ${seed} |`;
-    assert.ok(page.includes(row), `docs/contributing/simulation.md has no ${row}`);
+    assert.ok(page.includes(row), `test/sim/README.md has no ${row}`);
   }
 });
 

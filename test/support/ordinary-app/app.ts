@@ -1,4 +1,4 @@
-/** Puts the ordinary application on a laptop. See docs/contributing/testing.md. */
+/** Puts the ordinary application on a laptop. See test/e2e/README.md. */
 import { join } from 'node:path';
 import { build } from 'esbuild';
 import type { SshHost } from '../ssh-hosts.ts';
