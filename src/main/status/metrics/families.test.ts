@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { FAMILIES } from './families.ts';
 
 test('[MET7] the manual lists every family with its labels', () => {
-  const page = readFileSync('docs/operate/metrics.md', 'utf8');
+  const page = readFileSync('docs/reference/metric-rules.md', 'utf8');
   const listed = [...page.matchAll(/^\| `((?:skein|process)_\w+)` \|([^|]*)\|/gm)].map(
     ([, name, labels = '']) => [name, ...(labels.match(/\w+/g) ?? [])].join(' '),
   );
