@@ -1,4 +1,4 @@
-/** Why Skein's results differ from Docker's. Scenarios refer to these names, and docs/operate/docker-tools.md explains them to users. */
+/** Why Skein's results differ from Docker's. Scenarios refer to these names, and docs/reference/docker-api-rules.md explains them to users. */
 export const DIFFERENCES: Readonly<Record<string, string>> = {
   'api-version': 'Skein announces API 1.52, and Docker 28 announces 1.51.',
   membership: 'A node joins and leaves by how its process is started, not through the API.',
