@@ -60,7 +60,11 @@ test('a wrong command, flag, argument or key is noticed', async () => {
   assert.notDeepEqual(notesOf(['services: { web: { build: ., uts: host } }']), []);
 });
 
-for (const path of ['README.md', ...globSync('docs/guides/*.md')]) {
+const REFERENCE = ['ci', 'moving', 'troubleshooting'].map(
+  (topic) => `docs/reference/${topic}-rules.md`,
+);
+
+for (const path of ['README.md', ...globSync('docs/guides/*.md'), ...REFERENCE]) {
   test(path, async () => {
     const page = read(path);
     const commands = commandsIn(page);

@@ -1,5 +1,5 @@
 /**
- * `npm run bare-debian`: types the commands of docs/install.md, as they stand, on Debians that have nothing but
+ * `npm run bare-debian`: types the manual's install commands, as they stand, on Debians that have nothing but
  * what debootstrap gives them, until a service answers, and tells how long each took. One machine builds the
  * packages, another installs them; both are folders that are gone afterwards. It needs root and debootstrap.
  *
@@ -15,7 +15,9 @@ import { parseArgs } from 'node:util';
 const ROOT = join(import.meta.dirname, '..', '..');
 /** Authorities that this machine trusts of its own: behind a proxy that has one, nothing comes without it. */
 const AUTHORITIES = 'usr/local/share/ca-certificates';
-const MANUAL = readFileSync(join(ROOT, 'docs', 'install.md'), 'utf8');
+const MANUAL = ['docs/install.md', 'docs/reference/install-rules.md']
+  .map((path) => readFileSync(join(ROOT, path), 'utf8'))
+  .join('\n');
 /** Stands before the time of each command. */
 const MARK = '@@';
 
@@ -29,7 +31,7 @@ function run(program: string, ...args: readonly string[]): void {
 function commandsOf(heading: string): readonly string[] {
   const section = MANUAL.split(`\n## ${heading}\n`)[1] ?? '';
   const block = /^```sh\n(.*?)^```$/ms.exec(section)?.[1];
-  assert(block !== undefined, `docs/install.md has no commands below "${heading}"`);
+  assert(block !== undefined, `the manual has no commands below "${heading}"`);
   return block.trimEnd().split('\n');
 }
 

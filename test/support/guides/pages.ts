@@ -9,17 +9,12 @@ export const GUIDES: readonly string[] =
 
 export const readGuide = (name: string): string => readFileSync(`docs/guides/${name}.md`, 'utf8');
 
-const TWO_CLUSTERS = 'needs a second cluster';
 const FAILOVER = 'follows an outage of ten minutes; see test/e2e/ordinary-failover.test.ts';
 const SWARM = 'starts from a Docker swarm; see test/e2e/takeover.test.ts';
 
 /** For each guide, the beginnings of the commands that are not run, and the reasons. */
 const NOT_RUN: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   'first-deploy': { 'curl --cacert': 'an alternative to the route that the later guides use' },
-  ci: {
-    'gh workflow run': 'needs an account at GitHub',
-    'skein stack deploy --context': TWO_CLUSTERS,
-  },
   variables: {
     sops: 'sops is not among the programs of the tests',
     'op inject': 'needs an account at 1Password',
