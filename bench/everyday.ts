@@ -1,5 +1,5 @@
 /**
- * A small project's deploy with a build, beside Docker Compose. docs/contributing/benchmarks.md describes the method.
+ * A small project's deploy with a build, beside Docker Compose. bench/README.md describes the method.
  *
  *     npm run bench -- everyday --rows unchanged,line-far --rounds 3 -- --base-binary ./older-skein
  *     npm run bench -- everyday --rows large,large-containerd -- --base-binary ./older-skein

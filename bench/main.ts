@@ -24,7 +24,7 @@ const USAGE = `Usage:
   --json FILE  appends the results as JSON lines
   --out DIR    the report's directory
 
-docs/contributing/benchmarks.md explains the flags and the figures.
+bench/README.md explains the flags and the figures.
 `;
 
 const OPTIONS = {

@@ -1,6 +1,6 @@
 /**
  * Skein beside Docker Swarm, Nomad and plain `docker run`, with real containers. Each has a Docker 28 engine of
- * its own in a network namespace, and they take turns. docs/contributing/benchmarks.md describes the method.
+ * its own in a network namespace, and they take turns. bench/README.md describes the method.
  *
  *     npm run bench -- peers
  *     npm run bench -- peers --subjects skein,docker --rows one,thirty --rounds 5 --binary out/skein

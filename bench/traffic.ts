@@ -1,6 +1,6 @@
 /**
  * What traffic costs on a real node, beside `docker run -p`, Docker's resolver and Caddy, and beside another build.
- * docs/contributing/benchmarks.md describes the method.
+ * bench/README.md describes the method.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { whyNoEngine } from '../test/support/dockerd.ts';

@@ -1,5 +1,5 @@
 /**
- * How well each kind of transfer fills a distant link, beside `ssh cat`. docs/contributing/benchmarks.md describes the method.
+ * How well each kind of transfer fills a distant link, beside `ssh cat`. bench/README.md describes the method.
  *
  *     npm run bench -- transfers --rows image-push,cp-to -- --mib 16 --ms 200 --mbit 25
  */

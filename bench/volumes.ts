@@ -1,6 +1,6 @@
 /**
  * What copies, backups and moves of a volume cost, on ext4 and in a pool, with two real nodes and Docker.
- * docs/contributing/benchmarks.md describes the method.
+ * bench/README.md describes the method.
  *
  *     npm run bench -- volumes --full
  *     npm run bench -- volumes --subjects pool --rows copy,move -- --data 1GiB,10GiB

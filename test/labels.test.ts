@@ -40,7 +40,7 @@ function deployerText({ deployer }: Label): string {
     return 'max' in deployer ? `Up to ${deployer.max}` : deployer.map(code).join(', ');
   return {
     'own-stack': 'Its own stack',
-    checked: '[Within limits](../operate/access.md#what-a-deployer-may-do)',
+    checked: '[Within limits](access-rules.md#what-a-deployer-may-do)',
   }[deployer];
 }
 

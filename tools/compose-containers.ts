@@ -1,6 +1,6 @@
 /**
  * `npm run compose-containers -- DIRECTORY...` deploys each project under Docker Compose and on Skein, and prints the
- * differences between their containers that the manual does not list. See docs/contributing/compose-comparison.md.
+ * differences between their containers that the manual does not list. See test/compose/README.md.
  */
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';

@@ -1,6 +1,6 @@
 /**
  * `npm run compose-runs -- --count 200` runs generated projects under Docker Compose and on three Skein nodes, and
- * prints each difference that the deploy did not announce. See docs/contributing/compose-comparison.md.
+ * prints each difference that the deploy did not announce. See test/compose/README.md.
  */
 import { parseArgs } from 'node:util';
 import { compareRuns, type Outcome, reportOf, whyNoRuns } from '../test/compose/running/seeds.ts';

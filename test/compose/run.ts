@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { compared, type Verdict } from './compare.ts';
 import { generatedProject } from './project.ts';
 
-/** Refusals of only one side that `docs/contributing/compose-comparison.md` lists. Every other one is a failure. */
+/** Refusals of only one side that `test/compose/README.md` lists. Every other one is a failure. */
 const DOCUMENTED: Partial<Record<Verdict['kind'], readonly RegExp[]>> = {
   // Only the message is compared here. That a value in use is refused has its own test.
   'only Compose refuses': [

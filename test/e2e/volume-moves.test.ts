@@ -1,6 +1,6 @@
 /**
  * Postgres under pgbench moves between two Skein workers and a Docker Engine, while nodes are killed. Each test
- * continues from the one before. SKEIN_TEST_PGBENCH_SCALE sets the size of the tables (docs/contributing/measurements.md).
+ * continues from the one before. SKEIN_TEST_PGBENCH_SCALE sets the size of the tables (bench/measurements.md).
  */
 import assert from 'node:assert/strict';
 import { existsSync, rmSync, writeFileSync } from 'node:fs';

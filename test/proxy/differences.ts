@@ -1,4 +1,4 @@
-/** Where Skein differs from Caddy on purpose. Each title is a row of docs/contributing/proxy-and-caddy.md. */
+/** Where Skein differs from Caddy on purpose. Each title is a row of test/proxy/README.md. */
 import type { Case } from './cases.ts';
 import type { Outcome } from './outcome.ts';
 

@@ -1,4 +1,4 @@
-/** `npm run chaos -- --real`. docs/contributing/chaos.md describes the flags. */
+/** `npm run chaos -- --real`. test/chaos/README.md describes the flags. */
 import { randomInt } from 'node:crypto';
 import { parseArgs } from 'node:util';
 import { whyNoFakeClock } from '../../test/support/fake-clock.ts';

@@ -15,7 +15,7 @@ export const EXIT_CODES: Readonly<Record<0 | ExitCode, string>> = {
 export const VARIABLES: Readonly<Record<string, string>> = {
   SKEIN_SOCKET: 'Default for `--socket`',
   SKEIN_CONTEXT:
-    'Default for `--context`. See [Remote operation](../operate/contexts.md#which-cluster-a-command-uses)',
+    'Default for `--context`. See [Remote operation](access-rules.md#which-cluster-a-command-uses)',
   SKEIN_JOIN_TOKEN: 'Default for `--join-token`',
   SKEIN_ADVERTISE_ADDR: 'Default for `--advertise-addr` of `skein manager` and `skein worker`',
   SKEIN_OPTIONS:
@@ -26,13 +26,13 @@ export const VARIABLES: Readonly<Record<string, string>> = {
     'Address of a directory with a release, from which hosts get [their build](../operate/nodes.md#which-build-a-host-gets)',
   SKEIN_DEBUG: 'If set, errors are followed by a stack trace',
   SKEIN_HOLD_ON_RESTART:
-    'Set to `0` on a node to run no traffic process, so that its ports, routes and DNS stop with the daemon. See [The traffic process](../networking/traffic-process.md)',
+    'Set to `0` on a node to run no traffic process, so that its ports, routes and DNS stop with the daemon. See [The traffic process](../networking/published-ports.md#the-traffic-process)',
   SKEIN_DEFAULT_ACME:
     "Set to `0` on managers so that they order no certificates from Let's Encrypt. See [HTTPS](../networking/https.md)",
   SKEIN_DNS_PROGRAMS:
     "A manager's directory of programs for DNS providers (default: `/etc/skein/dns`). See [DNS](../networking/dns-records.md#a-command)",
   SKEIN_CONTAINER_SOCKETS:
-    'Directory for the Docker API sockets that a manager gives to containers (default: `/var/lib/skein-sockets`). See [Docker tools](../operate/docker-tools.md#when-the-manager-restarts)',
+    'Directory for the Docker API sockets that a manager gives to containers (default: `/var/lib/skein-sockets`). See [Docker tools](docker-api-rules.md#when-the-manager-restarts)',
   SKEIN_COMPANION_CONTAINER:
     'Set to `1` by `skein node equip` in the container of a [companion](../operate/swarm.md#the-companion), which then removes itself on `skein node unequip`',
   SKEIN_IGNORE_ROUTES:

@@ -37,7 +37,7 @@ const faults = new Map<string, Fault>(Object.entries(FAULTS));
 /** CI runs this seed's first random step. Choose another seed when a change of the tables changes that step. */
 export const SHORT_SEED = 51_385;
 
-/** One fault for each row of the table in docs/operate/high-availability.md. The faults that move no task come first. */
+/** One fault for each row of the table in docs/reference/availability-rules.md. The faults that move no task come first. */
 export const MEASURE: readonly string[] = [
   'populate@follower',
   'restart-node@follower',

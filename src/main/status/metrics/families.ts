@@ -1,4 +1,4 @@
-/** Every metric family. docs/operate/metrics.md lists the same ones. Names and labels are part of Skein's interface. */
+/** Every metric family. docs/reference/metric-rules.md lists the same ones. Names and labels are part of Skein's interface. */
 import type { MetricFamily, MetricSample } from '../../../shared/wire/gen/metrics.ts';
 
 const SERVICE = ['service', 'stack'] as const;

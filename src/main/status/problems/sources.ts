@@ -1,4 +1,4 @@
-/** The sources of problems. A new one also needs a row in `shared/model/monitoring/problems.ts` and docs/operate/problems.md. */
+/** The sources of problems. A new one also needs a row in `shared/model/monitoring/problems.ts` and docs/reference/problem-codes.md. */
 import { failingAlerts } from './alerts.ts';
 import { leftAnonymousVolumes } from './data/anonymous-volumes.ts';
 import { missedFileChanges } from './data/kept-files.ts';

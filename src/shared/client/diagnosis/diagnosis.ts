@@ -1,4 +1,4 @@
-/** Why something does not run or cannot be reached, as data. docs/operate/problems.md explains each code. */
+/** Why something does not run or cannot be reached, as data. docs/reference/problem-codes.md explains each code. */
 import { shellQuote } from '../../kit/shell-quote.ts';
 import type { Node, Service, Task } from '../../wire/gen/objects.ts';
 import { slotName } from '../task-order.ts';

@@ -10,7 +10,7 @@ export const CLUSTER = {
   imageKeep: label('com.skein.image-keep', ['cluster'], {
     feature: 'images',
     meaning:
-      'How many unused [stored images](../deploy/build.md#list-and-remove-images) of each name are kept. Set by `skein cluster update --image-keep`',
+      'How many unused [stored images](image-rules.md#list-and-remove-images) of each name are kept. Set by `skein cluster update --image-keep`',
   }),
   logKeep: label('com.skein.log-keep', ['cluster'], {
     feature: 'log-keep',

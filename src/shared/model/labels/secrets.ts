@@ -4,7 +4,8 @@ import { label } from './label.ts';
 export const SECRETS = {
   sentFileIgnored: label('com.skein.sent-file.ignored', ['secret'], {
     deployer: true,
-    meaning: '`true` if Git ignores the [writable file](../data/written-files.md)',
+    meaning:
+      '`true` if Git ignores the [writable file](../data/relative-bind-mounts.md#files-that-a-service-writes-to)',
   }),
   sentFileOwner: label('com.skein.sent-file.owner', ['secret'], {
     deployer: true,
@@ -12,7 +13,7 @@ export const SECRETS = {
   }),
   sentFile: label('com.skein.sent-file', ['secret'], {
     deployer: true,
-    meaning: 'The path of the [sent file](../data/sent-files.md) that it holds',
+    meaning: 'The path of the [sent file](mount-rules.md) that it holds',
   }),
   name: label('com.skein.name', ['secret', 'config'], {
     deployer: true,

@@ -7,7 +7,8 @@ export const SETTINGS = {
     feature: 'bind-mounts',
     needsFeature: (value: string) => value === 'pinned',
     value: '`pinned`, `unpinned`',
-    meaning: '[`x-skein.bind_mounts`](../data/bind-mounts.md)',
+    meaning:
+      '[`x-skein.bind_mounts`](../data/relative-bind-mounts.md#bind-mounts-of-a-nodes-paths)',
   }),
   clientAddress: label('com.skein.client-address', ['service'], {
     deployer: true,
@@ -23,7 +24,7 @@ export const SETTINGS = {
     feature: 'cpu-shares',
     worker: NODES.appliesCpuShares.key,
     value: '2 to 262144',
-    meaning: '[`cpu_shares`](../deploy/placement.md#cpu-shares)',
+    meaning: '[`cpu_shares`](placement-rules.md#cpu-shares)',
   }),
   data: label('com.skein.data', ['service'], {
     deployer: true,
@@ -58,7 +59,7 @@ export const SETTINGS = {
     deployer: true,
     value: 'A duration',
     meaning:
-      "The time for [connections](../networking/published-ports.md) and [requests](../networking/proxy.md#updates-and-failures) to end before a task's stop signal",
+      "The time for [connections](../networking/published-ports.md) and [requests](route-rules.md#updates-and-failures) to end before a task's stop signal",
   }),
   exec: label('com.skein.exec', ['service'], {
     deployer: true,
@@ -86,19 +87,19 @@ export const SETTINGS = {
     needsFeature: (value: string) => value === 'true',
     value: '`true`, `false`',
     meaning:
-      '[Peers](../networking/service-discovery.md#programs-that-compare-addresses) see each other under their virtual IPs',
+      '[Peers](network-rules.md#programs-that-compare-addresses) see each other under their virtual IPs',
   }),
   port: label('com.skein.port.', ['service'], {
     suffix: 'PORT/PROTOCOL',
     deployer: 'checked',
     feature: 'port-options',
     value: 'Options, separated by spaces',
-    meaning: '[Port options](../networking/published-ports.md#port-options)',
+    meaning: '[Port options](port-rules.md#port-options)',
   }),
   pull: label('com.skein.pull', ['service'], {
     deployer: true,
     value: '`always`, `missing`',
-    meaning: '[`pull_policy`](../deploy/images.md#local-images)',
+    meaning: '[`pull_policy`](image-rules.md#local-images)',
   }),
   rebalance: label('com.skein.rebalance', ['service'], {
     deployer: true,
@@ -112,7 +113,7 @@ export const SETTINGS = {
     deployer: 'checked',
     feature: 'http-routes',
     value: '`HOST[/PATH][:PORT][,OPTION=VALUE]`',
-    meaning: 'A [route](../networking/https.md#routes), by default to port 80',
+    meaning: 'A [route](route-rules.md#route-keys), by default to port 80',
   }),
   runtime: label('com.skein.runtime', ['service'], {
     deployer: ['docker', 'simulated'],
@@ -134,7 +135,7 @@ export const SETTINGS = {
     deployer: true,
     value: '`routed`, `routed-action`, `order`, `routed-action,order`',
     meaning:
-      'The [update defaults of routes](../deploy/how-a-deploy-works.md#1-order), or only their failure action or order',
+      'The [update defaults of routes](deploy-rules.md#order), or only their failure action or order',
   }),
   volumeMode: label('com.skein.volume.mode', ['mount'], {
     deployer: true,
@@ -149,7 +150,7 @@ export const SETTINGS = {
     feature: 'former-managers',
     needsFeature: (value: string) => value === 'true',
     value: '`true`',
-    meaning: 'It [counts as a manager](../operate/swarm.md#former-managers) in constraints',
+    meaning: 'It [counts as a manager](swarm-rules.md#former-managers) in constraints',
   }),
   unencrypted: label('com.skein.unencrypted', ['network driver'], {
     value: '`true`',

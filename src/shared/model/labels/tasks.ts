@@ -3,7 +3,7 @@ import { label } from './label.ts';
 
 export const TASKS = {
   successionPorts: label('com.skein.succession.ports', ['task', 'container'], {
-    meaning: 'The ports on which it must [listen](../deploy/how-a-deploy-works.md#2-ready)',
+    meaning: 'The ports on which it must [listen](deploy-rules.md#when-a-new-task-is-ready)',
   }),
   successionHttp: label('com.skein.succession.http', ['task', 'container'], {
     meaning: 'The ports on which it must also reply',
@@ -16,7 +16,7 @@ export const TASKS = {
   }),
   successionTrial: label('com.skein.succession.trial', ['task', 'container'], {
     meaning:
-      'Old tasks served while it started. It got no [early checks](../deploy/health-checks.md#early-checks), unless the value is `passed`',
+      'Old tasks served while it started. It got no [early checks](health-check-rules.md#early-checks), unless the value is `passed`',
   }),
   exitedWaiting: label('com.skein.exited-waiting', ['task'], {
     meaning: 'It exited while a service that it may need was starting, which fails no update',
@@ -28,7 +28,7 @@ export const TASKS = {
     suffix: 'TARGET',
     deployer: true,
     meaning:
-      "`owned`: the secret or config belongs to the container's user. `rw:NAME` or `ro:NAME`, with `,state` before the colon: the node also [keeps the file](../data/written-files.md)",
+      "`owned`: the secret or config belongs to the container's user. `rw:NAME` or `ro:NAME`, with `,state` before the colon: the node also [keeps the file](../data/relative-bind-mounts.md#files-that-a-service-writes-to)",
   }),
   tmpfs: label('com.skein.tmpfs.', ['container'], {
     suffix: 'TARGET',
@@ -61,7 +61,7 @@ export const TASKS = {
   }),
   volumesFrom: label('com.skein.volumes-from', ['container'], {
     meaning:
-      'The task whose [anonymous volumes](../data/anonymous-volumes.md) this one has taken over',
+      'The task whose [anonymous volumes](../data/relative-bind-mounts.md#anonymous-volumes) this one has taken over',
   }),
   anonymousVolumes: label('com.skein.anonymous-volumes', ['container'], {
     meaning: 'The names of the anonymous volumes that it has taken over',

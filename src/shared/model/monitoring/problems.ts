@@ -1,4 +1,4 @@
-/** The codes of `skein problems`, and how each is treated. docs/operate/problems.md explains them. */
+/** The codes of `skein problems`, and how each is treated. docs/reference/problem-codes.md explains them. */
 
 /** What a problem means for the condition of its service. */
 export type ProblemEffect = 'fails-routes' | 'degrades' | 'none';

@@ -1,4 +1,4 @@
-/** The states in a `ServiceCondition`. docs/operate/problems.md explains each. */
+/** The states in a `ServiceCondition`. docs/reference/problem-codes.md explains each. */
 
 export const SERVICE_STATES = [
   /** All wanted tasks serve, and every endpoint answers. */

@@ -66,12 +66,12 @@ const HOST_ACCESS = [
   'privileged',
   'userns_mode',
 ];
-const ON_WORKERS = "Only on Skein's workers. See [host access](compose.md#host-access)";
+const ON_WORKERS = 'Not on Docker Engine nodes. See [host access](compose.md#host-access)';
 const JOIN = '[`service:NAME`](compose.md#services-that-need-one-host)';
 const WORDS = { note: 'A string is [split into words](compose.md#command-strings) as by Compose' };
 const SWAP = { note: 'Older Docker Engines in swarm mode ignore it' };
 const RESOURCES = see('resources', '../deploy/placement.md#reserve-and-limit-cpu-and-memory');
-const UPDATES = see('update settings', '../deploy/rolling-updates.md#defaults');
+const UPDATES = see('update settings', 'deploy-rules.md#defaults-of-update_config');
 
 const USE_RESOURCES = 'use the CPU and memory limits and reservations of deploy.resources';
 const USE_DAEMON = "set it in each Docker Engine's configuration";
@@ -110,7 +110,7 @@ export const SERVICE_KEYS: Readonly<Record<string, KeySupport>> = {
   ...Object.fromEntries(Object.entries(LOST).map(([key, instead]) => [key, lost(instead)])),
   build: rule(
     differs(
-      'A service that also has `image` is built if no registry has it. See [build images](../deploy/build.md)',
+      'A service that also has `image` is built if no registry has it. See [build images](../deploy/images.md#build-images)',
     ),
   ),
   image: same('image', {
@@ -119,10 +119,10 @@ export const SERVICE_KEYS: Readonly<Record<string, KeySupport>> = {
   command: same('command', WORDS),
   entrypoint: same('entrypoint', WORDS),
   hostname: same('hostname', {
-    note: 'May contain [templates](../deploy/secrets.md#templates). See [the default](../networking/service-discovery.md#names)',
+    note: 'May contain [templates](secret-rules.md#templates). See [the default](network-rules.md#names)',
   }),
   cpu_shares: rule({
-    note: "Only on Skein's workers. See [CPU shares](../deploy/placement.md#cpu-shares)",
+    note: 'Not on Docker Engine nodes. See [CPU shares](placement-rules.md#cpu-shares)',
   }),
   domainname: rule({ note: "Needs Compose's defaults and a Skein node" }),
   platform: rule(
@@ -140,10 +140,10 @@ export const SERVICE_KEYS: Readonly<Record<string, KeySupport>> = {
   memswap_limit: same('memswap_limit', SWAP),
   depends_on: rule(
     differs(
-      '`restart: true` is ignored with a warning. See [dependencies](../deploy/jobs.md#dependencies)',
+      'The replacement of a crashed task waits while a dependency is down. `restart: true` is ignored with a warning. See [dependencies](../deploy/jobs.md#dependencies)',
     ),
   ),
-  env_file: rule(see('variables', '../deploy/stacks.md#variables')),
+  env_file: rule(see('variables', 'secret-rules.md#variables-in-a-compose-file')),
   label_file: rule(),
   container_name: rule(
     differs('Becomes a network alias. Containers are named `SERVICE.SLOT.TASK_ID`'),
@@ -155,7 +155,7 @@ export const SERVICE_KEYS: Readonly<Record<string, KeySupport>> = {
   ipc: rule(differs(`\`host\`, \`private\`, \`shareable\`, \`none\` or ${JOIN}. ${ON_WORKERS}`)),
   pull_policy: rule(
     differs(
-      '`always` or `missing`. `never`, `build` and `if_not_present` mean `missing`, and `build` also builds the image; other values are ignored with a warning. See [local images](../deploy/images.md#local-images)',
+      '`always` or `missing`. `never`, `build` and `if_not_present` mean `missing`, and `build` also builds the image; other values are ignored with a warning. See [local images](image-rules.md#local-images)',
     ),
   ),
   labels: rule({ note: 'Labels of the containers' }),
@@ -166,7 +166,7 @@ export const SERVICE_KEYS: Readonly<Record<string, KeySupport>> = {
   ),
   networks: rule(
     differs(
-      '`aliases`, `driver_opts` and [`ipv4_address`](../networking/service-discovery.md#virtual-ips). Other options are ignored with a warning',
+      '`aliases`, `driver_opts` and [`ipv4_address`](network-rules.md#virtual-ips). Other options are ignored with a warning',
     ),
   ),
   network_mode: rule(differs(`\`host\`, \`bridge\`, \`none\` or ${JOIN}`)),
@@ -175,7 +175,7 @@ export const SERVICE_KEYS: Readonly<Record<string, KeySupport>> = {
   ),
   volumes: rule(
     differs(
-      '[Named volumes](../data/volumes.md) and [bind mounts](../data/bind-mounts.md) are local to a node. An [anonymous volume](../data/anonymous-volumes.md) is kept once a container has written to it. A remote deploy [replaces relative paths](../data/relative-bind-mounts.md). `z` and `Z` relabel a bind mount on nodes with SELinux',
+      '[Named volumes](../data/volumes.md) and [bind mounts](../data/relative-bind-mounts.md#bind-mounts-of-a-nodes-paths) are local to a node. An [anonymous volume](../data/relative-bind-mounts.md#anonymous-volumes) is kept once a container has written to it. A remote deploy [replaces relative paths](../data/relative-bind-mounts.md). `z` and `Z` relabel a bind mount on nodes with SELinux',
     ),
   ),
   tmpfs: rule(
@@ -192,11 +192,11 @@ export const SERVICE_KEYS: Readonly<Record<string, KeySupport>> = {
   secrets: rule(see('secrets and configs', '../deploy/secrets.md')),
   configs: rule(see('secrets and configs', '../deploy/secrets.md')),
   extra_hosts: rule(),
-  extends: rule(see('several files', '../deploy/stacks.md#use-several-files')),
-  profiles: rule(see('several files', '../deploy/stacks.md#use-several-files')),
+  extends: rule(see('several files', 'stack-rules.md#use-several-files')),
+  profiles: rule(see('several files', 'stack-rules.md#use-several-files')),
   restart: rule(
     differs(
-      'The default is `on-failure`, and `unless-stopped` means `always`. See [restart policy](../deploy/health-checks.md#restart-policy). A restart makes a new container, which keeps only its volumes',
+      'The default is `on-failure`, and `unless-stopped` means `always`. See [restart policy](health-check-rules.md#restart-policy). A restart makes a new container, which keeps only its volumes',
     ),
   ),
   scale: same('replicas', { note: 'Same as `deploy.replicas`' }),
@@ -207,18 +207,18 @@ export const SERVICE_KEYS: Readonly<Record<string, KeySupport>> = {
   }),
   pids_limit: same('resources.limits.pids', { note: 'Same as `deploy.resources.limits.pids`' }),
   'deploy.mode': same('mode', {
-    note: '`replicated`, `global`, or the [job](../deploy/jobs.md#jobs) modes `replicated-job` and `global-job`',
+    note: '`replicated`, `global`, or the [job](job-rules.md#jobs) modes `replicated-job` and `global-job`',
   }),
   'deploy.replicas': same('replicas'),
   'deploy.labels': rule({ note: 'Labels of the service' }),
   'deploy.endpoint_mode': same('endpoint_mode', {
-    note: '`vip` or `dnsrr`. See [virtual IPs](../networking/service-discovery.md#virtual-ips)',
+    note: '`vip` or `dnsrr`. See [virtual IPs](network-rules.md#virtual-ips)',
   }),
   'deploy.placement.constraints': same(
     'constraints',
-    see('constraints', '../deploy/placement.md#constraints'),
+    see('constraints', 'placement-rules.md#constraints'),
   ),
-  'deploy.placement.preferences': rule(see('preferences', '../deploy/placement.md#preferences')),
+  'deploy.placement.preferences': rule(see('preferences', 'placement-rules.md#preferences')),
   'deploy.placement.max_replicas_per_node': same('max_replicas_per_node'),
   'deploy.resources.limits.cpus': same('resources.limits.cpus', RESOURCES),
   'deploy.resources.limits.memory': same('resources.limits.memory', RESOURCES),
@@ -226,11 +226,11 @@ export const SERVICE_KEYS: Readonly<Record<string, KeySupport>> = {
   'deploy.resources.reservations.cpus': same('resources.reservations.cpus', RESOURCES),
   'deploy.resources.reservations.memory': same('resources.reservations.memory', RESOURCES),
   'deploy.resources.reservations.generic_resources': rule(
-    see('generic resources', '../deploy/placement.md#generic-resources'),
+    see('generic resources', 'placement-rules.md#generic-resources'),
   ),
   'deploy.restart_policy': same(
     'restart',
-    see('restart policy', '../deploy/health-checks.md#restart-policy'),
+    see('restart policy', 'health-check-rules.md#restart-policy'),
   ),
   'deploy.update_config': same('update', UPDATES),
   'deploy.rollback_config': same('rollback', UPDATES),

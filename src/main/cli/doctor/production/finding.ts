@@ -1,4 +1,4 @@
-/** What `skein doctor --production` reports. docs/operate/doctor.md explains each code. */
+/** What `skein doctor --production` reports. docs/reference/doctor-rules.md explains each code. */
 import { skeinCommand } from '../../../../shared/client/diagnosis/diagnosis.ts';
 
 /** The worst first. A `note` needs no fix. */
