@@ -8,6 +8,7 @@ export function manualFiles(): string[] {
     '{README,CHANGELOG,CONTRIBUTING,SECURITY}.md',
     'LICENSE',
     'docs/**/*.{md,png,svg}',
+    '{bench,test/compose,test/proxy}/*.md',
     'schemas/*.schema.json',
     'examples/ci/deploy.yml',
     'examples/cluster.yaml',
