@@ -139,6 +139,21 @@ services:
     x-skein: { routes: [{ host: site.localhost, port: 80, tls: 'off' }] }
 `;
 
+const NEEDY_STACK = `
+services:
+  db:
+    image: busybox
+    command: [sleep, '9999']
+    stop_grace_period: 1s
+    deploy: { placement: { constraints: [node.labels.needed==true] } }
+  web:
+    image: busybox
+    command: [httpd, -f]
+    stop_grace_period: 1s
+    ports: ['18098:80']
+    depends_on: [db]
+`;
+
 const SENT_STACK = `
 x-task: &task
   image: busybox
@@ -279,15 +294,21 @@ async function addDeployerBackup(a: StoredHost): Promise<void> {
   await a.sh(`skein backup ls --format json shop | grep '"byDeployer":true'`);
 }
 
-/** An outage whose message has not been delivered. */
+/** Outages whose message has not been delivered. In one, the address needs a service that is down. */
 async function addOutage(a: StoredHost): Promise<void> {
+  writeFileSync(join(HOME, 'needy.yaml'), NEEDY_STACK);
+  await a.sh(`
+    skein node update --label-add needed=true a
+    skein stack deploy --resolve-image never -c needy.yaml needy
+    skein node update --label-rm needed a`);
+  await a.until(`skein problems | grep 18098`);
   await a.sh(`
     echo http://127.0.0.1:9/hook | skein alert add sites --url-file - --after 1s --only outage
     skein service create -q -d --name nowhere --resolve-image never --publish 18099:80 \\
       --constraint node.labels.absent==true busybox`);
-  await expectStored(a, 'an outage');
+  await expectStored(a, 'an outage', 'an address that needs a service');
   await a.until(`skein alert ls --format json | grep sites | grep '"failingSince":"'`);
-  await a.sh('skein alert mute sites --for 2d; skein service rm nowhere');
+  await a.sh('skein alert mute sites --for 2d; skein service rm nowhere; skein stack rm needy');
 }
 
 /** Leaves `shop_data` on `a`, with a backup, a standby copy and data that was set aside, and `b` down. */
@@ -463,6 +484,7 @@ async function writeHost(undo: Undo, entry: string): Promise<Written> {
   await addUpdates(a);
   await addOpenChecks(a);
   await addUndoRight(a);
+  await a.sh('skein node drain --detach --leave-volumes b');
   await a.until(`skein dns ls | grep '192.0.2.1.*ok'`);
   await a.sh(
     `curl -sS --noproxy '*' -H 'Host: shop.localhost' http://${a.namespace.address}/logged`,

@@ -155,6 +155,14 @@ const EXPECTED = {
       .some(({ pending }) =>
         pending?.firing.some(({ addresses, named }) => addresses.length > 0 && named.length > 0),
       ),
+  'an address that needs a service': ({ resources }) =>
+    alertStates
+      .among(resources)
+      .some(({ pending }) => pending?.firing.some((item) => item.dependentAddresses.length > 0)),
+  'a standby that stays during a drain': ({ resources }) =>
+    volumeRecords
+      .among(resources)
+      .some(({ standbys }) => standbys.some(({ staysDuringDrain }) => staysDuringDrain)),
   'a hold of heartbeats': (stored) =>
     internalSecrets(stored, 'backup-hold', BackupHold).some(
       ({ stopsHeartbeats }) => stopsHeartbeats,
