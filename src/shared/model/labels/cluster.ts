@@ -31,7 +31,7 @@ export const CLUSTER = {
   }),
   httpsAcmeEmail: label('com.skein.https.acme-email', ['cluster'], {
     meaning:
-      'The contact address of the ACME account, one of the [HTTPS settings](../networking/https.md) of `skein cluster update`',
+      'The contact address of the ACME account, one of the [HTTPS settings](route-rules.md#lets-encrypt-and-other-acme-authorities) of `skein cluster update`',
   }),
   httpsAcmeDirectory: label('com.skein.https.acme-directory', ['cluster'], {
     meaning: 'The URL of the ACME directory',

@@ -7,8 +7,7 @@ export const SETTINGS = {
     feature: 'bind-mounts',
     needsFeature: (value: string) => value === 'pinned',
     value: '`pinned`, `unpinned`',
-    meaning:
-      '[`x-skein.bind_mounts`](../data/relative-bind-mounts.md#bind-mounts-of-a-nodes-paths)',
+    meaning: '[`x-skein.bind_mounts`](mount-rules.md#the-service-stays-with-its-directory)',
   }),
   clientAddress: label('com.skein.client-address', ['service'], {
     deployer: true,
@@ -59,7 +58,7 @@ export const SETTINGS = {
     deployer: true,
     value: 'A duration',
     meaning:
-      "The time for [connections](../networking/published-ports.md) and [requests](route-rules.md#updates-and-failures) to end before a task's stop signal",
+      "The time for [connections](port-rules.md#updates-and-failures) and [requests](route-rules.md#updates-and-failures) to end before a task's stop signal",
   }),
   exec: label('com.skein.exec', ['service'], {
     deployer: true,
@@ -129,7 +128,7 @@ export const SETTINGS = {
   startTimeout: label('com.skein.start-timeout', ['service'], {
     deployer: true,
     value: 'A duration',
-    meaning: '[`x-skein.start_timeout`](../deploy/health-checks.md)',
+    meaning: '[`x-skein.start_timeout`](deploy-rules.md#start-timeout)',
   }),
   updateDefaults: label('com.skein.update-defaults', ['service'], {
     deployer: true,
