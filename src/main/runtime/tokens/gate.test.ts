@@ -42,6 +42,12 @@ test('[TOK2] an unknown role grants nothing', async () => {
   await assert.rejects(call(SERVICES.Operations.Status), { code: Code.PERMISSION_DENIED });
 });
 
+test('[TOK2] a refusal names the lowest role that is enough', async () => {
+  const { call } = await gateFor('operator', {});
+  await assert.rejects(call(SERVICES.Variables.GetVariables), /needs the role deployer or admin$/);
+  await assert.rejects(call(SERVICES.Variables.SetVariables), /needs the role admin$/);
+});
+
 test('[POOL15] only an admin changes a volume pool', async () => {
   const { ChangePool } = SERVICES.Volumes;
   for (const role of ['viewer', 'operator', 'deployer']) {

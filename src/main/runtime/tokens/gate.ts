@@ -44,7 +44,7 @@ const NEEDS: Readonly<Record<Access, string>> = {
   viewer: 'the role viewer',
   logs: 'the role operator, or --allow logs',
   operator: 'the role operator',
-  deployer: 'the role admin',
+  deployer: 'the role deployer or admin',
   exec: 'the role admin, or --allow exec',
   admin: 'the role admin',
 };

@@ -77,7 +77,10 @@ test('tokens, on a follower', async (t) => {
       for (const other of [viewer, operator]) {
         const { status, json } = await other.call('Control/CreateService', request);
         assert.equal(status, 403);
-        assert.match(json.message, /^cannot call Control\/CreateService .* needs the role admin$/);
+        assert.match(
+          json.message,
+          /^cannot call Control\/CreateService .* needs the role deployer or admin$/,
+        );
       }
       const created = await admin.call('Control/CreateService', request);
       assert.equal(created.status, 200, created.text);
