@@ -52,3 +52,8 @@ export function serviceKey(
   if (aliases.includes(rest)) return rest;
   return aliases.find((alias) => scopedName(stack, alias) === name) ?? rest;
 }
+
+export const stackNameProblem = (name: string): string | undefined =>
+  /^[a-z0-9][\w.-]*$/i.test(name)
+    ? undefined
+    : `"${name}" is not a valid stack name; use letters, digits, - and _`;

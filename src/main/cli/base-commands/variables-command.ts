@@ -1,5 +1,7 @@
 /** What the commands of `skein env` share: their stack, and storing values. */
 import { readVariables } from '../../../shared/client/variables.ts';
+import { stackNameProblem } from '../../../shared/model/stack-names.ts';
+import { CommandError, ExitCode } from '../command-error.ts';
 import { confirm } from '../confirm.ts';
 import { withCluster } from '../connection.ts';
 import { stackFlag } from '../flags/arguments.ts';
@@ -14,10 +16,13 @@ export const variablesText = (count: number): string =>
 
 export abstract class VariablesCommand extends ProjectCommand {
   /** The cluster is the one to which these files would deploy the stack. */
-  protected selectVariables(
+  protected async selectVariables(
     flags: ProjectFlags & { readonly stack?: string | undefined },
   ): Promise<StackSelection> {
-    return this.selectStack(flags, flags.stack, true);
+    const selection = await this.selectStack(flags, flags.stack, true);
+    const problem = stackNameProblem(selection.stack);
+    if (problem !== undefined) throw new CommandError(problem, ExitCode.USAGE);
+    return selection;
   }
 
   /** Asks before it replaces a value. Only the changed names are sent, so that others may change the rest meanwhile. */

@@ -35,7 +35,7 @@ test('[ENV6] a file as people save it gives the values that Compose reads', asyn
   assert.deepEqual(stored(), { A: 'one', B: 'one\ttwo', C: '$A #\n', D: 'cut', EMPTY: '' });
   assert.equal(stdout, 'Stored 5 variables for stack shop: A, B, C, D, EMPTY\n');
   assert.match(stderr, /saved.env:6:1: the variable UNSET_IN_THIS_TEST is not set/);
-  assert.match(stderr, /not stored: COMPOSE_PROFILES/);
+  assert.match(stderr, /not stored, .*env_file.*: COMPOSE_PROFILES/);
   assert.equal((await env('ls', ['-q'])).stdout, 'A\nB\nC\nD\nEMPTY\n');
 });
 
@@ -63,6 +63,13 @@ test('[ENV7] set takes the value from standard input, as it is', async (t) => {
   await assert.rejects(env('set', ['COMPOSE_FILE'], 'a'), /a setting of Compose/);
   await assert.rejects(env('set', ['A=hunter']), /^(?!.*hunter).*give only its name/);
   assert.deepEqual(stored(), { LINE: ' pa$$"word ', PEM });
+});
+
+test('[ENV20] a name that no stack can have is refused', async (t) => {
+  const { run, stored } = await open(t);
+  const set = run('env:set', ['--stack', 'Bad Name', 'A'], new FakeTerminal({ input: '1' }));
+  await assert.rejects(set, /"Bad Name" is not a valid stack name/);
+  assert.deepEqual(stored('Bad Name'), {});
 });
 
 test('[ENV8] replacing and deleting ask first, and removing the stack deletes nothing', async (t) => {

@@ -42,7 +42,9 @@ export class EnvImportCommand extends VariablesCommand {
     }
     const skipped = [...all.keys()].filter(isComposeSetting);
     if (skipped.length > 0)
-      this.terminal.err(`Note: Compose's own settings are not stored: ${skipped.join(', ')}\n`);
+      this.terminal.err(
+        `Note: Compose's own settings are not stored, so "env_file: .env" does not pass them to services: ${skipped.join(', ')}\n`,
+      );
     await this.store(selection, values, flags);
   }
 

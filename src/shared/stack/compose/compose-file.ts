@@ -1,5 +1,5 @@
 /** Compose files: what one or several of them, the later over the earlier, wish of a cluster. */
-import { scopedName, STACK_LABEL } from '../../model/stack-names.ts';
+import { scopedName, STACK_LABEL, stackNameProblem } from '../../model/stack-names.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
 import type { Build, BuildScope } from '../build.ts';
 import { type DesiredCluster, servicesProblems, desiredIn } from '../cluster-file.ts';
@@ -154,10 +154,10 @@ export function stackOf({
 }: Loaded): DesiredCluster {
   const { problems, notes } = diagnostics;
   const tree = withIncludedPayloads(merged, outside, project);
-  if (!/^[a-z0-9][\w.-]*$/i.test(stack)) {
+  const nameProblem = stackNameProblem(stack);
+  if (nameProblem !== undefined) {
     const { place } = entriesOf(tree).get('name') ?? tree;
-    const text = `"${stack}" is not a valid stack name; use letters, digits, - and _`;
-    diagnostics.wrong(place, text);
+    diagnostics.wrong(place, nameProblem);
   }
   problems.push(...servicesProblems(tree));
   for (const note of typographyIn(tree)) notes.push(note);
