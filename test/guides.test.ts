@@ -46,7 +46,10 @@ function notesOf(files: readonly string[]): readonly string[] {
     path: `/shop/${at}.yaml`,
     bytes: Buffer.from(text),
   }));
-  const stored = new StoredVariables(new Map([['DB_PASSWORD', 'example']]));
+  const stored = new StoredVariables({
+    stack: 'shop',
+    values: new Map([['DB_PASSWORD', 'example']]),
+  });
   const context = { environment: {}, readFile: () => Buffer.from('DB_PASSWORD=example\n'), stored };
   return problemLines(readDesired([first, ...rest], context, 'compose').notes);
 }

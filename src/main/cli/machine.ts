@@ -1,5 +1,5 @@
 /** The real disk and environment, for reading stack files. */
-import { closeSync, openSync, readSync, statSync } from 'node:fs';
+import { closeSync, openSync, readSync, realpathSync, statSync } from 'node:fs';
 import { resolve } from 'node:path';
 import type { FileContext } from '../../shared/stack/outside.ts';
 import { FILE_BYTES_MAX } from '../../shared/stack/source/limits.ts';
@@ -33,5 +33,14 @@ function readFile(path: string): Buffer {
   return bytes;
 }
 
+function isSameFile(path: string, other: string): boolean {
+  try {
+    return realpathSync.native(path) === realpathSync.native(other);
+  } catch {
+    // Reading such a path reports the cause.
+    return false;
+  }
+}
+
 /** This machine and this process. */
-export const machine: FileContext = { readFile, environment: process.env };
+export const machine: FileContext = { readFile, isSameFile, environment: process.env };

@@ -39,11 +39,15 @@ export type Fetched = {
 async function fetchFrom(cluster: Cluster, stack: string, { fetch }: Reading): Promise<Fetched> {
   try {
     const values = await readVariables(cluster, stack);
-    return { count: values.size, values, stored: new StoredVariables(values) };
+    return { count: values.size, values, stored: new StoredVariables({ stack, values }) };
   } catch (error) {
     if (fetch !== 'names' || !hasCode(error, Code.PERMISSION_DENIED)) throw error;
     const names = (await listVariables(cluster, stack)).map(({ name }) => name);
-    return { count: names.length, values: undefined, stored: StoredVariables.ofNames(names) };
+    return {
+      count: names.length,
+      values: undefined,
+      stored: StoredVariables.ofNames(stack, names),
+    };
   }
 }
 

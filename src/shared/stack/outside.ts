@@ -20,6 +20,8 @@ import { VariableUses } from './variable-uses.ts';
 export type FileContext = {
   /** May stop reading once it has more than `FILE_BYTES_MAX` bytes. */
   readonly readFile: (path: string) => Uint8Array;
+  /** Whether both paths lead to one existing file. Absent where there are no links. */
+  readonly isSameFile?: (path: string, other: string) => boolean;
   readonly environment: Readonly<Record<string, string | undefined>>;
   /** The absolute paths of files that replace `.env`. A later file overrides an earlier one. */
   readonly envFiles?: readonly string[];
@@ -147,10 +149,16 @@ export class Outside {
 
   /** The file on this machine may have the values of another stack. @throws SyntaxProblem */
   refuseDotEnv(name: string): void {
-    if (this.#stored === undefined || !this.isDotEnv(name)) return;
-    throw new SyntaxProblem(
-      'cannot use the file .env: the stored variables replace it; pass them with "env_file: .env"',
-    );
+    if (this.#stored === undefined) return;
+    const fix = 'pass them with "env_file: .env"';
+    if (this.isDotEnv(name))
+      throw new SyntaxProblem(`cannot use the file .env: the stored variables replace it; ${fix}`);
+    // Replacing it too would give other specs in a checkout that lacks the link.
+    if (this.#around.isSameFile?.(this.pathOf(name), this.pathOf('.env')) === true) {
+      throw new SyntaxProblem(
+        `cannot use the file ${name}: it is the same file as .env, which the stored variables replace; ${fix}`,
+      );
+    }
   }
 
   readonly isSetHere = (name: string): boolean => this.#ofProcess(name) !== undefined;
@@ -160,6 +168,7 @@ export class Outside {
     return {
       hasShortForm: this.#notes !== undefined,
       missing: (name) => this.#unset(name, place),
+      hintFor: (name) => this.#hintFor(name),
       onOmitted: (name) => this.unset.add(place, name),
       onUse: (name, fallback) =>
         this.uses.add(place, { name, ...(fallback !== undefined && { fallback }) }),
@@ -174,6 +183,11 @@ export class Outside {
     };
   }
 
+  /** Undefined without stored variables, and inside `.env` or an `--env-file`, which cannot use them. */
+  #hintFor(name: string): string | undefined {
+    return this.#dotEnv === undefined ? undefined : this.#stored?.hintFor(name);
+  }
+
   #unset(name: string, place: SourcePosition): string {
     if (this.#notes === undefined) {
       throw new SyntaxProblem(
@@ -181,10 +195,10 @@ export class Outside {
           `use \${${name}:-default}; for the literal text, use $\${${name}}`,
       );
     }
-    if (this.#stored !== undefined && this.#dotEnv !== undefined) {
+    const hint = this.#hintFor(name);
+    if (hint !== undefined) {
       throw new SyntaxProblem(
-        `the variable ${name} is neither stored nor set; store it with "skein env set ${name}", ` +
-          `or write \${${name}:-} if it may be empty`,
+        `the variable ${name} is neither stored nor set; ${hint}, or write \${${name}:-} if it may be empty`,
       );
     }
     if (this.#stored !== undefined) {
@@ -285,8 +299,10 @@ export class Outside {
     place: SourcePosition,
     scope: Scope = { first: NO_VARIABLES, last: this.valueOf },
   ): ReadonlyMap<string, string> {
-    if (this.#stored === undefined || !this.isDotEnv(file.path))
+    if (this.#stored === undefined || !this.isDotEnv(file.path)) {
+      this.refuseDotEnv(file.path);
       return this.#parse(file, place, scope);
+    }
     const values = this.#stored.all(this.#around.envFiles ? this.#ownDotEnv() : new Map());
     for (const value of values.values())
       this.budget.spend(place, { values: 1, text: value.length });

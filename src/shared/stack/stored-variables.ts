@@ -4,6 +4,8 @@ import { isComposeSetting } from '../model/variables.ts';
 /** A value that is set on this machine, and where. */
 export type LocalValue = { readonly value: string; readonly from: 'shell' | 'env-file' };
 
+type Fetched = { readonly stack: string; readonly values: ReadonlyMap<string, string> };
+
 /** Stands in for each value that the caller may not read. */
 const HIDDEN = 'hidden';
 
@@ -12,6 +14,7 @@ const HIDDEN = 'hidden';
  * need one, the caller fetches them and reads the files again.
  */
 export class StoredVariables {
+  readonly #stack: string | undefined;
   readonly #values: ReadonlyMap<string, string> | undefined;
   readonly #areHidden: boolean;
   /** Whether the files have `x-skein.variables: cluster`. */
@@ -25,14 +28,15 @@ export class StoredVariables {
   /** The names whose stand-in the files have used. */
   readonly hidden = new Set<string>();
 
-  /** @param values undefined before they are fetched */
-  constructor(values?: ReadonlyMap<string, string>, areHidden = false) {
-    this.#values = values;
+  constructor(fetched?: Fetched, areHidden = false) {
+    this.#stack = fetched?.stack;
+    this.#values = fetched?.values;
     this.#areHidden = areHidden;
   }
 
-  static ofNames(names: readonly string[]): StoredVariables {
-    return new StoredVariables(new Map(names.map((name) => [name, HIDDEN])), true);
+  static ofNames(stack: string, names: readonly string[]): StoredVariables {
+    const values = new Map(names.map((name) => [name, HIDDEN]));
+    return new StoredVariables({ stack, values }, true);
   }
 
   has(name: string): boolean {
@@ -41,7 +45,18 @@ export class StoredVariables {
 
   /** Whether the cluster may have a value for a name that this machine lacks. */
   awaits(name: string): boolean {
-    return this.#values === undefined && !isComposeSetting(name) && !this.selecting.has(name);
+    return this.#values === undefined && this.#canSupply(name);
+  }
+
+  #canSupply(name: string): boolean {
+    return !isComposeSetting(name) && !this.selecting.has(name);
+  }
+
+  /** How to give a missing variable a value. Without `--stack`, the command could store it for another stack. */
+  hintFor(name: string): string {
+    return this.#stack !== undefined && this.#canSupply(name)
+      ? `store it with "skein env set --stack ${this.#stack} ${name}"`
+      : 'set it in the shell or with --env-file';
   }
 
   valueOf(name: string, local: LocalValue | undefined): string | undefined {

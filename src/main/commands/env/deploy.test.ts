@@ -1,5 +1,6 @@
 /** The commands that read a project whose variables are stored. */
 import assert from 'node:assert/strict';
+import { rm, symlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { until } from '../../../../test/support/until.ts';
@@ -111,6 +112,70 @@ test('[ENV11] missing values are an error', async (t) => {
   for (const command of commands)
     await assert.rejects(command(), /compose.yaml:4:\d+: the variable SECRET_1 is neither stored/);
   assert.equal(envOf(), undefined);
+});
+
+test('[ENV9] the file .env is refused under another name', async (t) => {
+  const { path, run, write, importText, deploy, envOf } = await open(t);
+  await importText('SECRET_1=live');
+  await write('other.yaml', 'services: { db: { image: db } }');
+  const refusesAs = async (name: string): Promise<void> => {
+    for (const text of [
+      web(`env_file: ${name}`),
+      web('command: run', `name: shop\ninclude: [{ path: other.yaml, env_file: ${name} }]`),
+      web(`volumes: ["./${name}:/app/.env"]`),
+      web('secrets: [env]', `name: shop\nsecrets: { env: { file: ${name} } }`),
+    ]) {
+      await write('compose.yaml', text);
+      await assert.rejects(
+        run('stack:diff'),
+        /cannot use the file .*: it is the same file as .env/,
+      );
+    }
+  };
+  const dotEnv = await write('.env', 'SECRET_1=laptop');
+  await symlink('.env', join(path, 'link.env'));
+  await refusesAs('link.env');
+  await write('compose.yaml', web('env_file: link.env'));
+  await assert.rejects(run('stack:config'), /is invalid/);
+
+  await rm(dotEnv);
+  await symlink(await write('laptop.env', 'SECRET_1=laptop'), dotEnv);
+  await refusesAs('laptop.env');
+  await write('compose.yaml', FILE);
+  await deploy();
+  assert.equal(envOf(), 'SECRET_1=live URL=db://live');
+
+  await write('compose.yaml', web('env_file: link.env').replace(KEY, ''));
+  assert.match((await run('stack:config')).stdout, /SECRET_1: laptop/);
+});
+
+test('[ENV18] the hint for a missing value names the stack', async (t) => {
+  const { write, importText, deploy } = await open(t);
+  await importText('OTHER=1', 'shop-staging');
+  const staging = ['--env-file', await write('staging.env', 'COMPOSE_PROJECT_NAME=shop-staging')];
+  for (const use of ['$MAIL_KEY', '${MAIL_KEY:?}', '${MAIL_KEY?for mail}']) {
+    await write('compose.yaml', web(`command: "${use}"`));
+    await assert.rejects(deploy(...staging), /"skein env set --stack shop-staging MAIL_KEY"/, use);
+  }
+  // Storing these would not help.
+  for (const text of [
+    web('command: $COMPOSE_OTHER'),
+    web('command: "${COMPOSE_OTHER:?}"'),
+    web('command: run', 'name: $STAGE_NAME'),
+  ]) {
+    await write('compose.yaml', text);
+    await assert.rejects(deploy(...staging), /; set it in the shell or with --env-file/, text);
+  }
+});
+
+test('[ENV19] config prints the name of the stack whose values it shows', async (t) => {
+  const { run, write, importText } = await open(t);
+  await importText('SECRET_1=test', 'shop-staging');
+  const staging = await write('staging.env', 'COMPOSE_PROJECT_NAME=shop-staging');
+  for (const flag of ['--stack=shop-staging', `--env-file=${staging}`])
+    assert.match((await run('stack:config', flag)).stdout, /^name: shop-staging$/m);
+  await write('compose.yaml', web('command: run').replace(KEY, ''));
+  assert.match((await run('stack:config', '--env-file', staging)).stdout, /^name: shop$/m);
 });
 
 test('[ENV11] an older manager refuses the key', async (t) => {

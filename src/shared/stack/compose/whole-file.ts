@@ -23,6 +23,7 @@ import {
   without,
 } from './trees.ts';
 import { isAside } from './project/value-errors.ts';
+import { variablesKeyIn } from './project/variables-key.ts';
 
 export type Printed = {
   readonly text: string;
@@ -64,7 +65,14 @@ export function wholeFile(
   const isInvalid = [...new Set(warnings).difference(new Set(notes))].some(
     (error) => !payloads.has(placeKey(error)),
   );
-  return { text: yamlOf(withDollars(whole)), warnings, isInvalid };
+  return { text: yamlOf(withDollars(withStackName(whole, loaded.stack))), warnings, isInvalid };
+}
+
+/** Stored values belong to one stack, so they are not printed under the name of another. */
+function withStackName(file: Tree, stack: string): Tree {
+  const name = entriesOf(file).get('name');
+  if (name === undefined || variablesKeyIn(file) === undefined) return file;
+  return withEntries(file, [['name', { ...name, value: textAt(name.place, stack) }]]);
 }
 
 /** Where secrets and configs name their content. As in Compose, only a deploy needs that to exist. */

@@ -10,6 +10,8 @@ export type Variables = {
    * @throws SyntaxProblem where that is an error
    */
   readonly missing: (name: string) => string;
+  /** How to set a variable that `${NAME:?}` misses. */
+  readonly hintFor?: (name: string) => string | undefined;
   /** Called for a variable that is not set and whose default is empty, as in `${NAME:-}`. */
   readonly onOmitted?: (name: string) => void;
   /** Called for a variable that decides a text: by its value, or by the `fallback` that replaces it. */
@@ -100,7 +102,9 @@ function valueOf(inside: string, variables: Variables): string {
     return fallback;
   }
   const why = interpolated(other, variables);
-  throw new SyntaxProblem(`the variable ${name} is required${why === '' ? '' : `: ${why}`}`);
+  const problem = `the variable ${name} is required${why === '' ? '' : `: ${why}`}`;
+  const hint = value === undefined ? variables.hintFor?.(name) : undefined;
+  throw new SyntaxProblem(hint === undefined ? problem : `${problem}; ${hint}`);
 }
 
 export type Treatment = {
