@@ -78,7 +78,7 @@ test('[DSP7] 12,000 tasks come in pieces, but for the first message, which has t
 });
 
 test('[DSP22] a large message does not wait for the batching window', async () => {
-  await using bench = await Bench.open();
+  await using bench = await Bench.open(['n1'], 1n, { holdsWindows: true });
   const { inbox } = await open(bench);
   for (let i = 0; i < LIGHT_TRAFFIC.events; i += 1) {
     await bench.createTask(`light${i}`);
@@ -96,7 +96,7 @@ test('[DSP22] a large message does not wait for the batching window', async () =
 
 test('[DSP23] a small change overtakes the messages of a large one, unless there are many', async () => {
   const nodeIds = Array.from({ length: 30 }, (_, i) => `n${i}`);
-  await using bench = await Bench.open(nodeIds);
+  await using bench = await Bench.open(nodeIds, 1n, { holdsWindows: true });
   const inboxes: Inbox<AssignmentsMessage>[] = [];
   for (const nodeId of nodeIds) inboxes.push((await open(bench, nodeId)).inbox);
   await bench.write((tx) => {

@@ -17,6 +17,7 @@ import type { Store, TaskPatch, Transaction } from '../../../cluster/store/trans
 import { Nodes } from '../../leader/nodes/nodes.ts';
 import { Term } from '../../leader/testing/term.ts';
 import { Dispatcher } from '../dispatcher.ts';
+import { BURST } from '../pace.ts';
 import { Calls, type Inbox } from './calls.ts';
 import { HandTurns } from './hand-turns.ts';
 
@@ -39,7 +40,7 @@ export class Bench implements AsyncDisposable {
   #term: Term | undefined;
   readonly warnings: unknown[] = [];
 
-  private constructor(seed: bigint) {
+  private constructor(seed: bigint, holdsWindows: boolean) {
     const random = new Random(seed);
     this.env = {
       nowMs: () => this.nowMs,
@@ -53,6 +54,7 @@ export class Bench implements AsyncDisposable {
       store,
       env: this.env,
       log: { ...silentLog, warn: (fields) => void this.warnings.push(fields['error']) },
+      ...(holdsWindows && { turns: this.#turns }),
       nodeId: MANAGER,
       managers: () => this.managers,
       secretDrivers: {
@@ -64,9 +66,13 @@ export class Bench implements AsyncDisposable {
     this.nodeCalls = new Calls('Nodes', this.dispatcher.implementations);
   }
 
-  /** Leading, with these nodes. */
-  static async open(nodeIds: readonly string[] = ['n1'], seed = 1n): Promise<Bench> {
-    const bench = new Bench(seed);
+  /** Leading, with these nodes. With `holdsWindows`, batching windows end only when the test lets time pass. */
+  static async open(
+    nodeIds: readonly string[] = ['n1'],
+    seed = 1n,
+    { holdsWindows = false } = {},
+  ): Promise<Bench> {
+    const bench = new Bench(seed, holdsWindows);
     await bench.write((tx) => {
       tx.clusters.create(
         Cluster.create({ id: 'cluster', rootCa: { caCert: Buffer.from('root') } }),
@@ -98,6 +104,8 @@ export class Bench implements AsyncDisposable {
 
   async [Symbol.asyncDispose](): Promise<void> {
     await this.stop();
+    // An open window would keep its timer running.
+    this.#turns.pass(BURST.holdMs);
   }
 
   write<T>(fn: (tx: Transaction) => T): Promise<T> {
