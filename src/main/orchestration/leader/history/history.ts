@@ -15,7 +15,7 @@ import { isGlobal } from '../services/core/rules.ts';
 import { slotOf } from '../services/core/survey.ts';
 import { isDead } from '../services/core/tasks.ts';
 import { type Part, eachTask, rowsOf } from '../rows.ts';
-import { isHistory, isRemovable, isUnprepared, retention, surplus } from './core/retention.ts';
+import { isHistory, isRemovable, isUnprepared, surplus } from './core/retention.ts';
 
 /** Batching delay, which also lets watchers see how a task ended. */
 const GATHER_MS = 250;
@@ -207,7 +207,6 @@ function surplusOf(view: View, place: SlotOfTask, clusterLimit: number): readonl
   // The tasks of a removed service are deleted anyway.
   if (service === undefined) return [];
   const slot = slotOf(place, { isGlobal: isGlobal(service) });
-  const limit = retention(clusterLimit, attemptsOf(service));
   const rows = rowsOf(view, service.id, slot);
-  return surplus(rows, limit, volumeHolderIn(view, service, rows));
+  return surplus(rows, clusterLimit, attemptsOf(service), volumeHolderIn(view, service, rows));
 }

@@ -279,6 +279,41 @@ test('[PRB2] crashes that have ended are not listed again by a later status or d
   }
 });
 
+for (const maxAttempts of [0, 4]) {
+  test(`[PRB2] [HIST1] drains do not bring back crashes that fill the history, with max_attempts ${maxAttempts}`, async () => {
+    const fleet = new Watched();
+    const task = { restart: { condition: ANY, maxAttempts } };
+    await fleet.deploy('app', { ...replicas(1), task }, 100_000);
+    for (let crash = 0; crash < 4; crash += 1) await fleet.crash();
+    await fleet.pass(300_000);
+    const ended = fleet.seen.length - 1;
+    for (let drain = 0; drain < 3; drain += 1) {
+      const nodeId = fleet.store.view((view) => view.tasks.get(fleet.wanted[0] ?? '')?.nodeId);
+      fleet.setNode(nodeId ?? assert.fail(), NodeStatusState.READY, DRAIN);
+      await fleet.pass(10_000);
+      assert.deepEqual(await fleet.fromScratch(), []);
+      fleet.setNode(nodeId ?? assert.fail(), NodeStatusState.READY, ACTIVE);
+      await fleet.pass(60_000);
+    }
+    assert.deepEqual(fleet.seen.slice(ended), ['']);
+    await fleet.report(TaskState.FAILED, 'exit 1');
+    await fleet.pass(10_000);
+    assert.equal(fleet.running(), maxAttempts === 0 ? 1 : 0, 'the attempts still count');
+    if (maxAttempts === 0) assert.deepEqual(await fleet.fromScratch(), [], 'one crash is no loop');
+  });
+}
+
+test('[PRB7] a task that is not replaced is stopped since its drain, also while it still runs', async () => {
+  const fleet = new Watched();
+  await fleet.deploy('app', { ...replicas(1), task: { restart: { condition: NONE } } }, 200_000);
+  fleet.stops = false;
+  const drainMs = fleet.env.nowMs();
+  for (const id of ['n1', 'n2', 'n3']) fleet.setNode(id, NodeStatusState.READY, DRAIN);
+  await fleet.pass(5000);
+  assert.ok(Math.abs(millisOf(fleet.only.since) - drainMs) < 1000);
+  assert.deepEqual(await fleet.fromScratch(), fleet.problems);
+});
+
 test('[PRB2] rejected tasks are one problem through their retries, and none once one is prepared', async () => {
   const fleet = new Watched();
   await fleet.deploy('app', replicas(1), 2000);

@@ -2,7 +2,7 @@
 import { serverRunMs } from '../../../../shared/model/services/default-restart.ts';
 import type { ProblemCode } from '../../../../shared/model/monitoring/problems.ts';
 import { stopGraceOf } from '../../../../shared/model/services/service-defaults.ts';
-import { durationMs } from '../../../../shared/model/time.ts';
+import { durationMs, millisOf } from '../../../../shared/model/time.ts';
 import type { Node } from '../../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
 import { restartDelayMs, restartOf } from '../../../orchestration/leader/services/core/restart.ts';
@@ -290,7 +290,8 @@ function stoppedOf(slot: Attempts): Finding | undefined {
   if (isDone || restartOf(attempts, rules).again) return undefined;
   return {
     code: rules.isJob ? 'job-failed' : 'stopped',
-    sinceMs: lastReportMs(head),
+    // The last status of a task that was told to stop is that of its start.
+    sinceMs: hasEnded(head) ? lastReportMs(head) : millisOf(head.toTask().meta.updatedAt),
     taskId: head.id,
   };
 }

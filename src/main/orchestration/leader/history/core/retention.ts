@@ -4,7 +4,7 @@ import { TaskState } from '../../../../../shared/wire/gen/types.ts';
 import type { TaskRow } from '../../../../cluster/store/view.ts';
 
 /** Tasks to keep per slot: enough to count all restart attempts, or else the cluster's limit. */
-export const retention = (clusterLimit: number, maxAttempts: number): number =>
+const retention = (clusterLimit: number, maxAttempts: number): number =>
   maxAttempts > 0 ? maxAttempts + 1 : clusterLimit;
 
 /** Whether to delete a task regardless of the limit: it is ownerless, or removed and stopped. */
@@ -34,14 +34,20 @@ const isTriedAgain = ([newest, before]: readonly TaskRow[]): boolean =>
   newest !== undefined && isUnprepared(newest) && before?.state === TaskState.REJECTED;
 
 /**
- * The slot's tasks beyond the limit, least informative first. Tasks that determine the slot's state
- * are always kept: the newest, the predecessor of a waiting task, and the attempt before an
- * unprepared one.
+ * The slot's tasks beyond the limit, oldest first, but counted attempts last. Tasks that determine
+ * the slot's state are always kept: the newest, the predecessor of a waiting task, and the attempt
+ * before an unprepared one.
  *
- * @param limit tasks to keep; negative keeps all
+ * @param clusterLimit tasks to keep; negative keeps all
  * @param kept another task that must be kept
  */
-export function surplus(all: readonly TaskRow[], limit: number, kept?: TaskRow): string[] {
+export function surplus(
+  all: readonly TaskRow[],
+  clusterLimit: number,
+  maxAttempts: number,
+  kept?: TaskRow,
+): string[] {
+  const limit = retention(clusterLimit, maxAttempts);
   if (limit < 0 || all.length <= limit) return [];
   const rows = withoutWithdrawn(all);
   const newestFirst = rows.toSorted(
@@ -50,11 +56,21 @@ export function surplus(all: readonly TaskRow[], limit: number, kept?: TaskRow):
   const waits = rows.some(({ desiredState }) => desiredState === TaskState.READY);
   // An older task that still runs alongside the newest does not count against the limit.
   const beside = newestFirst.slice(1).filter((row) => !isHistory(row)).length;
+  const isCounted = (row: TaskRow): boolean => maxAttempts > 0 && counts(row);
+  const [newest, before, ...older] = newestFirst;
+  const followsStop =
+    newest !== undefined && !isHistory(newest) && before !== undefined && !counts(before);
+  // Without the task between them, the newest would seem to follow a crash.
+  const between = followsStop && older.some(isCounted) ? before : undefined;
+  const extra =
+    between !== undefined && isHistory(between) && older.filter(isCounted).length >= maxAttempts;
   return newestFirst
     .slice(waits || isTriedAgain(newestFirst) ? 2 : 1)
-    .filter((row) => isHistory(row) && row.id !== kept?.id)
-    .toSorted((a, b) => Number(counts(a)) - Number(counts(b)) || a.createdAtMs - b.createdAtMs)
-    .slice(0, Math.max(0, rows.length - beside - limit))
+    .filter((row) => isHistory(row) && row.id !== kept?.id && row !== between)
+    .toSorted(
+      (a, b) => Number(isCounted(a)) - Number(isCounted(b)) || a.createdAtMs - b.createdAtMs,
+    )
+    .slice(0, Math.max(0, rows.length - beside - limit - Number(extra)))
     .map((row) => row.id);
 }
 
