@@ -531,3 +531,10 @@ test('[VMOV142] a volume that moves with one that is adopted after the commit is
     assert.deepEqual(cluster.where(), [engine.id]);
   }
 });
+
+test('[PRB151] a task whose volume a drain leaves behind waits without advice', async () => {
+  const cluster = await MovingCluster.withDb();
+  await cluster.write((tx) => drainWithVolumes(tx, cluster.home().engine.id, true));
+  await cluster.pass(30);
+  assert.match(cluster.errorOf(), /\(drained\)\. The task starts when the node is active again$/);
+});

@@ -125,3 +125,11 @@ test('a shell reads the words of a command back unchanged', () => {
   const printed = execFileSync('sh', ['-c', script], { encoding: 'utf8' });
   assert.deepEqual(printed.split('\0').slice(0, -1), words);
 });
+
+test('[PRB151] a task that waits for its volume does not advise to activate the drained node', () => {
+  const status = { err: 'waiting for volume www, which is on node a (drained)' };
+  assert.deepEqual(
+    cause([node('a', DRAINED), node('b')], { ...constrained('node.hostname==a'), status }),
+    ['node-drained', '', 'skein node ls'],
+  );
+});

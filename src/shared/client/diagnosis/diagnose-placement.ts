@@ -47,6 +47,10 @@ export function placementCause(task: Task, nodes: readonly Node[]): PlacementCau
   if (matching.length === 0) return unmetConstraints(task, constraints, candidates);
   const workers = matching.filter(hasExecutor);
   const usable = workers.filter((node) => outageOf(node) === undefined);
+  // The error names the node. Whoever drained it has left the volume there, as for a reboot.
+  const isDrained = workers.length === 1 && workers.every((node) => outageOf(node) === 'drained');
+  if (isDrained && taskCause(task.status) === 'volume-wait')
+    return { code: 'node-drained', detail: '', command: skeinCommand('node', 'ls') };
   const cause =
     usable.length === 0
       ? unavailable(workers, nodes)

@@ -232,6 +232,8 @@ function whyNot(view: View, record: Homed, matches: (node: Node) => boolean): st
     const state = availability === NodeSpecAvailability.DRAIN ? 'drained' : 'paused';
     if (node.status.state === NodeStatusState.DOWN)
       return `(${state} and down). Start the node and make it active again. ${recoveryAdvice(view, record)}`;
+    // Someone may be patching that node.
+    if (state === 'drained' && record.outcome?.gaveUp !== true) return whyNotOn(node, matches);
     return `(${state}). Make the node active again, or ${adopt}`;
   }
   const { state, message } = node.status;

@@ -1,9 +1,10 @@
 /** Puts an outage into words: its cause, and what happens next. */
 import { byAlphabet } from '../../../../shared/kit/alphabet.ts';
-import { skeinCommand } from '../../../../shared/client/diagnosis/diagnosis.ts';
+import { nodeName, skeinCommand } from '../../../../shared/client/diagnosis/diagnosis.ts';
 import { stackPolicyName } from '../../../../shared/model/data/stack-policy.ts';
 import { isFailoverReady, leaseOf } from '../../../../shared/model/data/volume-failover.ts';
 import { newestCopyOf, operationTitle } from '../../../../shared/model/data/volume-moves.ts';
+import { isSticky } from '../../../../shared/model/data/volumes.ts';
 import { hostDate } from '../../../../shared/model/host-time.ts';
 import { sentence } from '../../../../shared/model/monitoring/sentence.ts';
 import { NODE_MESSAGE } from '../../../../shared/model/nodes/node-status.ts';
@@ -21,6 +22,7 @@ import {
   VolumeRecordState,
 } from '../../../../shared/wire/gen/volume_records.ts';
 import type { View } from '../../../cluster/store/view.ts';
+import { isDrained } from '../../../orchestration/leader/services/core/tasks.ts';
 import { isLost, remainingCopies } from '../../../workloads/volumes/moves/wishes.ts';
 import { volumePolicies, volumeRecords } from '../../../workloads/volumes/stored.ts';
 import { addressesOf } from './sites.ts';
@@ -53,8 +55,10 @@ export function described(
   // A stack's token reads this, so it has no details of another stack's services.
   const own = down.filter(({ service }) => (stackOf(service) ?? '') === stack);
   const cause = mainCause(down, problems);
-  const fates = strandedVolumes(view, own).map((record) => fateOf(view, record));
-  const next = fates.length > 0 ? fates.map(({ parts }) => parts) : [outlookOf(down, cause)];
+  const fates = strandedVolumes(view, own).map((record) => fateOf(view, record, problems));
+  const drained = cause?.stack === stack ? drainedHome(view, cause) : undefined;
+  const next =
+    fates.length > 0 ? fates.map(({ parts }) => parts) : [drained?.next ?? outlookOf(down, cause)];
   const [policy] = stack === '' ? [] : volumePolicies.find(view, stackPolicyName(stack));
   return SiteOutage.create({
     key,
@@ -72,7 +76,8 @@ export function described(
       operation: each.operation,
     })),
     since: timestampOf(Math.round(Math.min(...down.map(({ sinceMs }) => sinceMs)))),
-    cause: cause === undefined ? startingText(down) : causeText(view, cause, stack),
+    cause:
+      drained?.cause ?? (cause === undefined ? startingText(down) : causeText(view, cause, stack)),
     causedBy: cause?.key ?? '',
     next: next.map((parts) => ({ parts })),
     failoverVolumes: fates.flatMap(({ failover }) => failover ?? []),
@@ -102,6 +107,23 @@ function causeText(view: View, problem: Problem, stack: string): SentencePart[] 
     : sentence`${name} has not answered since ${since}`;
 }
 
+/** The words for a service that waits because a drain has left its volume behind. */
+function drainedHome(view: View, { code, name: service }: Problem) {
+  if (code !== 'unplaced') return undefined;
+  for (const { value } of volumeRecords.all(view)) {
+    const { name, mode, users, home, operation, outcome } = value;
+    const stays = isSticky(mode) && operation === undefined && outcome?.gaveUp !== true;
+    if (!stays || !users.some((user) => user.service === service)) continue;
+    const node = view.nodes.get(home?.nodeId ?? '');
+    if (node === undefined || !isDrained(node) || isLost(view, value)) continue;
+    return {
+      cause: sentence`${nodeName(node)} is drained and has volume ${name}`,
+      next: sentence`it returns when ${nodeName(node)} is active again`,
+    };
+  }
+  return undefined;
+}
+
 function outlookOf(down: readonly Down[], cause: Problem | undefined): SentencePart[] {
   if (cause?.kind === 'node')
     return sentence`it returns when its tasks have started on a node that is up`;
@@ -128,14 +150,20 @@ function strandedVolumes(view: View, down: readonly Down[]): VolumeRecord[] {
 type Fate = { readonly parts: SentencePart[]; readonly failover?: string };
 
 /** What becomes of a volume whose node is down. */
-function fateOf(view: View, record: VolumeRecord): Fate {
+function fateOf(view: View, record: VolumeRecord, problems: readonly Problem[]): Fate {
   const { name, home, operation, failoverObstacle } = record;
   if (operation !== undefined)
     return { parts: sentence`volume ${name} is ${operationTitle(operation)}` };
   const node = view.nodes.get(home?.nodeId ?? '');
   const capturedAt = newestCopyOf(record)?.capturedAt;
   if (isFailoverReady(record) && node !== undefined && capturedAt !== undefined) {
-    const at = new Date(millisOf(node.meta.updatedAt) + durationMs(leaseOf(record)?.after));
+    // A node that is down is written again, as when its tasks are given up.
+    const silent = problems.find(
+      ({ code, objectId }) => code === 'node-down' && objectId === node.id,
+    );
+    const at = new Date(
+      millisOf(silent?.since ?? node.meta.updatedAt) + durationMs(leaseOf(record)?.after),
+    );
     const copy = hostDate(capturedAt);
     return {
       parts: sentence`volume ${name} fails over at about ${at} to its copy of ${copy}, unless its node returns`,

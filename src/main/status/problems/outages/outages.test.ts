@@ -6,7 +6,7 @@ import { withNeeds } from '../../../../shared/model/depends-on.ts';
 import { sentenceText } from '../../../../shared/model/monitoring/sentence.ts';
 import { ROUTE_LABEL_PREFIX } from '../../../../shared/model/routes/http-routes.ts';
 import { STACK_LABEL } from '../../../../shared/model/stack-names.ts';
-import { millisOf } from '../../../../shared/model/time.ts';
+import { durationOf, millisOf, timestampOf } from '../../../../shared/model/time.ts';
 import { ProblemList } from '../../../../shared/wire/gen/problems.ts';
 import { NodeSpecAvailability, type ServiceSpec } from '../../../../shared/wire/gen/specs.ts';
 import {
@@ -233,6 +233,43 @@ test('[PRB111] the outage of a dead node names it, and the volume that can fail 
   );
   assert.deepEqual([outage.failoverVolumes, outage.operation], [['shop_data'], '']);
   assert.deepEqual(outage.addresses[0]?.needs, ['shop_db']);
+});
+
+test('[PRB111] the time of a failover stays when its dead node is written again', async () => {
+  const shop = await Shop.start();
+  const { nodeId } = shop.taskOf('shop_db');
+  await shop.volume({
+    standbys: [{ place: { nodeId: 'n3' }, directory: 'copy', capturedAt: timestampOf(1000) }],
+    lease: { homeId: nodeId, armed: true, after: durationOf(300_000) },
+  });
+  const next = async () =>
+    (await shop.list()).outages.flatMap((each) =>
+      each.next.map(({ parts }) => sentenceText(parts, String)),
+    );
+  shop.setNode(nodeId, DOWN, ACTIVE);
+  await shop.pass(2000);
+  const first = await next();
+  assert.match(first.join(), /fails over at about/);
+  await shop.pass(20_000);
+  await shop.write((tx) => {
+    const node = tx.nodes.get(nodeId) ?? assert.fail();
+    tx.nodes.update({ ...node, status: { ...node.status, message: 'heartbeat failure' } });
+  });
+  assert.deepEqual(await next(), first);
+});
+
+test('[PRB151] a site whose volume stays on a drained node returns with that node', async () => {
+  const shop = await Shop.start();
+  const { nodeId } = shop.taskOf('shop_db');
+  await shop.volume({});
+  shop.roomPerNode = 0;
+  shop.setNode(nodeId, READY, DRAIN);
+  await shop.pass(30_000);
+  const [{ cause, next } = assert.fail()] = (await shop.list()).outages;
+  assert.deepEqual(
+    [cause, ...next.map(({ parts }) => parts)].map((parts) => sentenceText(parts, String)),
+    [`${nodeId} is drained and has volume shop_data`, `it returns when ${nodeId} is active again`],
+  );
 });
 
 test("[PRB112] expendable stacks are last, and no outage has another stack's reasons", async () => {
