@@ -49,3 +49,21 @@ test('[ALR10] any text stays text, within the limit of each service', (t) => {
     }
   }
 });
+
+test('[PRB150] text says that a node does not answer, and JSON keeps the reason', () => {
+  const origin = { alert: 'team', clusterId: 'c', manager: 'm' };
+  for (const reason of [
+    'heartbeat failure; it affects service db (unplaced)',
+    'service db is down. Cause: node-down (node a): heartbeat failure',
+    'node a is down: heartbeat failure for node in "unknown" state',
+    'waiting for volume data, which is on node a (down: heartbeat failure)',
+  ]) {
+    const message = AlertMessage.create({ type: 'problems', firing: [{ reason }] });
+    for (const type of ['slack', 'discord', 'ntfy'] as const) {
+      const { body } = PAYLOADS[type](message, origin);
+      assert.match(body, /it does not answer/);
+      assert.doesNotMatch(body, /heartbeat|unknown/);
+    }
+    assert.equal(JSON.parse(PAYLOADS.json(message, origin).body).firing[0].reason, reason);
+  }
+});

@@ -34,8 +34,8 @@ export const symptomsText = (symptoms: readonly Symptom[]): string =>
     ([code, own]) => `${code}: ${namesText(own.map(({ name, title }) => title || name))}`,
   ).join('; ');
 
-/** SwarmKit's words for a silent node, in its own problem or in that of a service. JSON and the APIs keep them. */
-const HEARTBEAT_FAILURE = /(^|\(down: )heartbeat failure(?: for node in "unknown" state)?/g;
+/** SwarmKit's words for a silent node, in its own problem, a service's or an outage. JSON and the APIs keep them. */
+const HEARTBEAT_FAILURE = /(^|down: |\): )heartbeat failure(?: for node in "unknown" state)?/g;
 
 export const plainReason = (reason: string): string =>
   reason.replaceAll(HEARTBEAT_FAILURE, '$1it does not answer');

@@ -1,4 +1,5 @@
 /** A message as plain text. Sizes are UTF-8 bytes, which is never less than a service's count of characters. */
+import { plainReason } from '../../../../shared/model/monitoring/problem-text.ts';
 import { durationOf, durationText, timestampOf } from '../../../../shared/model/time.ts';
 import { timeText } from '../../../../shared/spec/message-json.ts';
 import type { AlertItem, AlertMessage } from '../../../../shared/wire/gen/alerts.ts';
@@ -69,7 +70,7 @@ function firingText(item: AlertItem): string {
   const heading = isOutage(item) ? `OUTAGE ${siteOf(item)}` : `PROBLEM ${subjectOf(item)}`;
   return [
     `${heading}, since ${utcText(item.sinceMs)}${flapping}`,
-    ...(item.reason === '' ? [] : [`  ${item.reason}`]),
+    ...(item.reason === '' ? [] : [`  ${plainReason(item.reason)}`]),
     ...(item.next === '' ? [] : [`  Next: ${item.next}`]),
     ...(item.command === '' ? [] : [`  $ ${item.command}`]),
   ].join('\n');
