@@ -157,3 +157,21 @@ test('[MNG141] a task on a node that is down is named, and not waited for', asyn
   );
   assert.deepEqual(left(), []);
 });
+
+test('[MNG141] such a task is also named if the leader deletes it with its service', async () => {
+  await deploy(['web'], 'node2');
+  const notes: string[] = [];
+  await withCluster(socket.path, async (cluster) => {
+    const RemoveService: Cluster['control']['RemoveService'] = async (request) => {
+      await socket.store.update((tx) => {
+        if (tx.tasks.get('web') !== undefined) tx.tasks.remove('web');
+      });
+      return cluster.control.RemoveService(request);
+    };
+    const control = { ...cluster.control, RemoveService };
+    await removeStack({ ...cluster, control }, STACK, { onNote: (text) => notes.push(text) });
+  });
+  assert.deepEqual(notes, [
+    `Note: these tasks stop when their nodes return: ${STACK}_web.1 on node w1`,
+  ]);
+});

@@ -67,6 +67,13 @@ async function readEnding(
 ): Promise<readonly Ending[]> {
   const all = await liveTasks(cluster, request);
   const tasks = all.filter(({ serviceId }) => stoppedIds.has(serviceId));
+  return endingOf(cluster, tasks);
+}
+
+export async function endingOf(
+  cluster: Cluster,
+  tasks: readonly Task[],
+): Promise<readonly Ending[]> {
   if (tasks.length === 0) return [];
   const nodes = new Map((await cluster.control.ListNodes({})).nodes.map((each) => [each.id, each]));
   return tasks.map((task) => {

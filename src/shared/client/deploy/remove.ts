@@ -4,7 +4,7 @@ import type { RemoveStackDataResponse } from '../../wire/gen/volumes.ts';
 import type { Cluster } from '../cluster.ts';
 import { tasksHaveToEnd } from './apply/waits.ts';
 import { ClientError } from '../errors.ts';
-import { liveTasks, removeInOrder, tasksText } from '../ordered-stop.ts';
+import { endingOf, liveTasks, removeInOrder, tasksText } from '../ordered-stop.ts';
 import { resuming } from './apply/resume.ts';
 import { Code, unless } from '../../rpc/errors.ts';
 import { type LockOptions, type StackLock, withStackLock } from './apply/lock.ts';
@@ -95,7 +95,11 @@ async function removeLocked(
     for (const { id } of networks) await control.RemoveNetwork({ networkId: id });
     return unstopped;
   };
-  const { stuck, onDownNodes } = await resuming(cluster, remove, lock);
+  // The leader deletes a dead node's tasks with their service, so they are read before.
+  const before = await resuming(cluster, () => endingOf(cluster, first.tasks), lock);
+  const lost = before.filter(({ isDown }) => isDown).map(({ title }) => title);
+  const { stuck, onDownNodes: later } = await resuming(cluster, remove, lock);
+  const onDownNodes = [...new Set([...lost, ...later])];
   if (onDownNodes.length > 0)
     lock.onNote?.(`Note: these tasks stop when their nodes return: ${tasksText(onDownNodes)}`);
   if (stuck.length === 0) return true;
