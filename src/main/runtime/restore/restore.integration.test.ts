@@ -147,7 +147,7 @@ describe('restore', () => {
     using file = new BackupFile(backup);
     const availability = NodeSpecAvailability.DRAIN;
     const { nodeId, counts } = await restore({ file, stateDir, availability, env: realEnv });
-    assert.equal(counts.get('secret'), 2, "one is the alert's");
+    assert.equal(counts.get('secret'), 3, "one is the alert's, and one has the variables");
     const node = await startIn(stateDir);
     t.after(() => node.stop());
     await node.ready;

@@ -10,6 +10,7 @@ import { until } from '../../../../test/support/until.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import { TOKEN_ROLES } from '../../../shared/model/tokens.ts';
 import { containerOf } from '../../../shared/spec/edit.ts';
+import { Node } from '../../../shared/wire/gen/objects.ts';
 import { NodeRole } from '../../../shared/wire/gen/types.ts';
 import { Code, connect, createToken, RpcError } from '../../api.ts';
 import { FakeTerminal } from '../../cli/testing/control-socket.ts';
@@ -176,10 +177,16 @@ test('stored variables', async (t) => {
   });
 
   await t.test("[ENV16] they count in a deployer's quota", async () => {
+    const store = leader.manager?.store ?? assert.fail();
+    // The smallest manager decides, so the quota is 100 kB.
+    const description = { resources: { memoryBytes: 4_000_000 } };
+    const spec = { desiredRole: NodeRole.MANAGER };
+    const small = Node.create({ id: 'small', role: NodeRole.MANAGER, description, spec });
+    await store.update((tx) => tx.nodes.create(small));
     await createToken(admin, { name: 'full', role: 'deployer', stack: 'full' });
     using client = connect(await socketOf('full'));
     const labels = { 'com.docker.stack.namespace': 'full' };
-    const value = 'x'.repeat(250_000);
+    const value = 'x'.repeat(20_000);
     const create = (at: number) =>
       client.control.CreateSecret({
         spec: { annotations: { name: `full_${at}`, labels }, data: Buffer.from(value) },
@@ -187,17 +194,18 @@ test('stored variables', async (t) => {
     const ids: string[] = [];
     await assert.rejects(
       async () => {
-        for (;;) ids.push((await create(ids.length)).secret?.id ?? '');
+        while (ids.length < 10) ids.push((await create(ids.length)).secret?.id ?? '');
       },
       { code: Code.RESOURCE_EXHAUSTED },
     );
     await client.control.RemoveSecret({ secretId: ids.pop() ?? '' });
-    const variables = [{ name: 'LARGE', value: value.padEnd(255_000) }];
+    const variables = [{ name: 'LARGE', value: value.padEnd(25_000) }];
     await admin.variables.SetVariables({ stack: 'full', variables });
     await assert.rejects(create(ids.length), /stored variables take/);
     await admin.variables.RemoveVariables({ stack: 'full', names: ['LARGE'] });
     ids.push((await create(ids.length)).secret?.id ?? '');
     for (const secretId of ids) await client.control.RemoveSecret({ secretId });
+    await store.update((tx) => tx.nodes.remove(small.id));
   });
 
   await t.test('[ENV3] they survive an election', async () => {
