@@ -42,6 +42,12 @@ function statusText({ alert, error, failingSince }: AlertStatus, nowMs: number):
   return parts.filter((part) => part !== false).join('; ') || 'active';
 }
 
+function lastSentText({ alert, deliveredAt }: AlertStatus, nowMs: number): string {
+  // A monitor gets only heartbeats, whose times the cluster does not store.
+  if (alert.type === 'monitor') return 'not recorded';
+  return deliveredAt === undefined ? 'never' : `${ageText(nowMs - millisOf(deliveredAt))} ago`;
+}
+
 export const alertColumns = (nowMs: number): readonly Column<AlertStatus>[] => [
   { title: 'NAME', cell: ({ alert }) => alert.name },
   { title: 'TYPE', cell: ({ alert }) => alert.type },
@@ -52,10 +58,6 @@ export const alertColumns = (nowMs: number): readonly Column<AlertStatus>[] => [
     cell: ({ alert }) => (alert.heartbeat === undefined ? '' : durationText(alert.heartbeat)),
   },
   { title: 'OPEN', cell: ({ open }) => String(open.length) },
-  {
-    title: 'LAST SENT',
-    cell: ({ deliveredAt }) =>
-      deliveredAt === undefined ? 'never' : `${ageText(nowMs - millisOf(deliveredAt))} ago`,
-  },
+  { title: 'LAST SENT', cell: (status) => lastSentText(status, nowMs) },
   { title: 'STATUS', cell: (status) => statusText(status, nowMs) },
 ];
