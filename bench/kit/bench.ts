@@ -10,6 +10,28 @@ export type Size = 'tiny' | 'short' | 'full';
 /** The bound that a figure is meant to keep. */
 export type Goal = { readonly atLeast: number } | { readonly atMost: number };
 
+/** A goal, and the figures that are held against it. */
+export type GoalRow = {
+  /** The work that the goal is about. */
+  readonly work: string;
+  readonly goal: Goal;
+  /** Figures of this benchmark ... */
+  readonly bench: string;
+  /** ... of scenarios like this one, ... */
+  readonly scenario: RegExp;
+  readonly side?: string;
+  readonly metric: string;
+  readonly unit: string;
+  /** Another metric of the same scenario, which has to be there and is added. */
+  readonly plus?: string;
+  /** The worst of them, or how many times the least of them the greatest is. The worst unless given. */
+  readonly judge?: 'worst' | 'spread';
+  /** Figures that are needed at least; 1 unless given. */
+  readonly figures?: number;
+  /** Arguments of `npm run bench --`. */
+  readonly command: string;
+};
+
 /** What identifies a figure, and how to read it. */
 export type Label = {
   readonly scenario: string;

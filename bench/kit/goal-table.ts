@@ -1,5 +1,5 @@
 /** The table of all goals: what was measured of each, and whether that keeps it. */
-import type { GoalRow } from './goals.ts';
+import type { GoalRow } from './bench.ts';
 import { goalText, isKept, type FigureLine } from './lines.ts';
 import { inUnit, short } from './stats.ts';
 

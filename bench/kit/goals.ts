@@ -1,28 +1,7 @@
 /** What the suite's figures are held against: a row for each goal, and the command that measures it. */
 import { PEER_TARGETS } from '../peers/targets.ts';
 import { VOLUME_TARGETS } from '../volumes/targets.ts';
-import type { Goal, Label } from './bench.ts';
-
-export type GoalRow = {
-  /** The work that the goal is about. */
-  readonly work: string;
-  readonly goal: Goal;
-  /** Figures of this benchmark ... */
-  readonly bench: string;
-  /** ... of scenarios like this one, ... */
-  readonly scenario: RegExp;
-  readonly side?: string;
-  readonly metric: string;
-  readonly unit: string;
-  /** Another metric of the same scenario, which has to be there and is added. */
-  readonly plus?: string;
-  /** The worst of them, or how many times the least of them the greatest is. The worst unless given. */
-  readonly judge?: 'worst' | 'spread';
-  /** Figures that are needed at least; 1 unless given. */
-  readonly figures?: number;
-  /** Arguments of `npm run bench --`. */
-  readonly command: string;
-};
+import type { Goal, GoalRow, Label } from './bench.ts';
 
 function placement(): GoalRow[] {
   const work = 'placement core, every scenario: decisions a second of processor time';

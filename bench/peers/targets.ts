@@ -1,5 +1,5 @@
 /** The scenarios of `peers`, and Skein's targets in them. */
-import type { GoalRow } from '../kit/goals.ts';
+import type { GoalRow } from '../kit/bench.ts';
 import type { Row } from './plan.ts';
 
 export const UPDATE = { replicas: 6, parallelism: 2 } as const;

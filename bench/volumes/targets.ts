@@ -1,6 +1,5 @@
 /** The scenarios of `volumes`, and the targets of a volume in a pool. */
-import type { Goal } from '../kit/bench.ts';
-import type { GoalRow } from '../kit/goals.ts';
+import type { Goal, GoalRow } from '../kit/bench.ts';
 
 export const FREQUENT_SECONDS = 10;
 

@@ -1,5 +1,5 @@
 /** `skein complete`: what a shell offers when Tab is pressed. The shells' own files only pass the words on. */
-import type { Command } from '@oclif/core';
+import type { Command, Config } from '@oclif/core';
 import { ClientCommand } from '../cli/base-commands/client-command.ts';
 import type { Cluster } from '../../shared/client/cluster.ts';
 import { LOCAL_CONTEXT, readContexts } from '../cli/remote/contexts.ts';
@@ -7,14 +7,10 @@ import { type Given, givenIn, isRemoteSocket, remoteOf, select } from '../cli/re
 import { withCluster, withRemote } from '../cli/connection.ts';
 import { stackOf } from '../../shared/stack/labels.ts';
 import { singleLine } from '../cli/terminal/terminal-text.ts';
-import { COMMANDS, HIDDEN_COMMANDS } from './index.ts';
 import { referenceOf } from '../../shared/model/data/volume-reference.ts';
 
-type Id = keyof typeof COMMANDS;
-
-const isId = (id: string): id is Id => Object.hasOwn(COMMANDS, id);
-const IDS = (): readonly string[] =>
-  Object.keys(COMMANDS).filter((id) => !HIDDEN_COMMANDS.includes(id));
+/** The loaders of commands, by id. */
+type Commands = Readonly<Record<string, () => Promise<Command.Class>>>;
 
 const CALL = { timeoutMs: 1000 } as const;
 
@@ -47,14 +43,14 @@ function flagsOf({ baseFlags, flags }: Command.Class): Command.Class['flags'] {
 }
 
 /** The next word of a command's name, for the words before it. */
-function commandNames(before: readonly string[]): readonly string[] {
-  const ids = IDS().map((id) => id.split(':'));
+function commandNames(shown: readonly string[], before: readonly string[]): readonly string[] {
+  const ids = shown.map((id) => id.split(':'));
   const next = ids.filter((id) => before.every((word, at) => id[at] === word));
   return [...new Set(next.map((id) => id[before.length] ?? ''))];
 }
 
 /** What the next argument names: an object of the command's topic, but for the node of `volume adopt` and `move`. */
-function kindOfArgument(id: Id, words: readonly string[]): string {
+function kindOfArgument(id: string, words: readonly string[]): string {
   if (id === 'deploy' || id === 'rollback') return 'stack';
   if (id.startsWith('backup:')) return id.startsWith('backup:target:') ? 'target' : 'volume';
   const given = words
@@ -83,13 +79,15 @@ async function namesIn(
   return withRemote({ ...(await remoteOf(socket)), isBatch: true }, names);
 }
 
-export class CompleteCommand extends ClientCommand {
+abstract class CompleteCommand extends ClientCommand {
   static override summary = 'Print shell completions for the words after --';
   static override hidden = true;
   static override strict = false;
 
   /** A context that cannot be resolved must not fail the completion of other words. */
   protected override readonly scope = 'later';
+  protected abstract readonly commands: Commands;
+  protected abstract readonly hiddenIds: readonly string[];
 
   async run(): Promise<void> {
     const { argv, raw } = await this.parse(CompleteCommand);
@@ -104,9 +102,16 @@ export class CompleteCommand extends ClientCommand {
 
   /** Nothing is found where the shell's own way, files, is right. */
   async #after(words: readonly string[], last: string, given: Given): Promise<readonly string[]> {
-    const id = [3, 2, 1].map((count) => words.slice(0, count).join(':')).find(isId);
-    if (id === undefined) return commandNames(words);
-    const flags = flagsOf(await COMMANDS[id]());
+    const ids = Object.keys(this.commands);
+    const id = [3, 2, 1]
+      .map((count) => words.slice(0, count).join(':'))
+      .find((start) => ids.includes(start));
+    if (id === undefined)
+      return commandNames(
+        ids.filter((one) => !this.hiddenIds.includes(one)),
+        words,
+      );
+    const flags = flagsOf(await this.commands[id]!());
     const previous = words.at(-1) ?? '';
     const named = Object.entries(flags).find(
       ([name, { char }]) => previous === `--${name}` || previous === `-${char}`,
@@ -129,4 +134,15 @@ export class CompleteCommand extends ClientCommand {
     // Without a manager there are no names, and Tab is no place to say so.
     return namesIn(typed, names).catch(() => []);
   }
+}
+
+export type CompleteClass = Pick<typeof ClientCommand, keyof typeof ClientCommand> &
+  (new (argv: string[], config: Config) => ClientCommand);
+
+/** The table of commands lists this one too, and so passes itself in. */
+export function completeCommand(commands: Commands, hiddenIds: readonly string[]): CompleteClass {
+  return class extends CompleteCommand {
+    protected override readonly commands = commands;
+    protected override readonly hiddenIds = hiddenIds;
+  };
 }

@@ -1,3 +1,5 @@
+import type { CompleteClass } from './complete.ts';
+
 /** Commands that only programs run. */
 export const HIDDEN_COMMANDS: readonly string[] = ['complete', 'dial-stdio'];
 
@@ -46,7 +48,8 @@ export const COMMANDS = {
   'cluster:update': () => import('./cluster/update.ts').then((m) => m.ClusterUpdateCommand),
   'cluster:upgrade': () => import('./cluster/upgrade.ts').then((m) => m.ClusterUpgradeCommand),
   companion: () => import('./companion.ts').then((m) => m.CompanionCommand),
-  complete: () => import('./complete.ts').then((m) => m.CompleteCommand),
+  complete: (): Promise<CompleteClass> =>
+    import('./complete.ts').then((m) => m.completeCommand(COMMANDS, HIDDEN_COMMANDS)),
   'config:create': () => import('./config/create.ts').then((m) => m.ConfigCreateCommand),
   'config:inspect': () => import('./config/inspect.ts').then((m) => m.ConfigInspectCommand),
   'config:ls': () => import('./config/ls.ts').then((m) => m.ConfigLsCommand),
