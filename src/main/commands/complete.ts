@@ -1,5 +1,5 @@
 /** `skein complete`: what a shell offers when Tab is pressed. The shells' own files only pass the words on. */
-import type { Command, Config } from '@oclif/core';
+import type { Command } from '@oclif/core';
 import { ClientCommand } from '../cli/base-commands/client-command.ts';
 import type { Cluster } from '../../shared/client/cluster.ts';
 import { LOCAL_CONTEXT, readContexts } from '../cli/remote/contexts.ts';
@@ -79,15 +79,16 @@ async function namesIn(
   return withRemote({ ...(await remoteOf(socket)), isBatch: true }, names);
 }
 
-abstract class CompleteCommand extends ClientCommand {
+class CompleteCommand extends ClientCommand {
   static override summary = 'Print shell completions for the words after --';
   static override hidden = true;
   static override strict = false;
 
   /** A context that cannot be resolved must not fail the completion of other words. */
   protected override readonly scope = 'later';
-  protected abstract readonly commands: Commands;
-  protected abstract readonly hiddenIds: readonly string[];
+  /** `completeCommand` sets these two. */
+  declare protected readonly commands: Commands;
+  declare protected readonly hiddenIds: readonly string[];
 
   async run(): Promise<void> {
     const { argv, raw } = await this.parse(CompleteCommand);
@@ -136,8 +137,7 @@ abstract class CompleteCommand extends ClientCommand {
   }
 }
 
-export type CompleteClass = Pick<typeof ClientCommand, keyof typeof ClientCommand> &
-  (new (argv: string[], config: Config) => ClientCommand);
+export type CompleteClass = typeof CompleteCommand;
 
 /** The table of commands lists this one too, and so passes itself in. */
 export function completeCommand(commands: Commands, hiddenIds: readonly string[]): CompleteClass {
