@@ -11,6 +11,7 @@ import {
   stopCauseOf,
   updateConfigOf,
 } from '../../../model/services/routed-updates.ts';
+import { imageOf } from '../../../model/services/undo-rule.ts';
 import {
   defaultStopCauseOf,
   type OrderFacts,
@@ -76,6 +77,11 @@ function stopLine(spec: ServiceSpec, cause: StopCause, facts: OrderFacts): strin
   return `${line}, ${GAP}${remedy === undefined ? '' : ` (${remedy} avoids that)`}`;
 }
 
+/** Only a node learns the volumes of a new image, when it prepares the task. */
+const WITH_IMAGE_VOLUME: OrderFacts = {
+  reported: { imageVolumes: ['/new-volume'], portablePaths: [], changedFiles: [] },
+};
+
 /**
  * Empty unless the change replaces tasks of a service with Compose's defaults.
  *
@@ -90,7 +96,10 @@ export function orderLines(draft: Draft, before: ServiceSpec, spec: ServiceSpec)
   if (cause !== undefined) return [stopLine(spec, cause, facts)];
   const { nanoCpus = 0, memoryBytes = 0 } = spec.task.resources?.reservations ?? {};
   const mayLackRoom = startsFirstByDefault(spec, config) && nanoCpus + memoryBytes > 0;
-  return [mayLackRoom ? 'starts first if a node has room for both tasks' : 'starts first'];
+  const line = mayLackRoom ? 'starts first if a node has room for both tasks' : 'starts first';
+  const mayGainData =
+    imageOf(before) !== imageOf(spec) && stopCauseOf(spec, config, WITH_IMAGE_VOLUME) !== undefined;
+  return [mayGainData ? `${line}, unless its new image has a VOLUME` : line];
 }
 
 /** What another service must give up before the new one is created. */
