@@ -6,6 +6,9 @@ import type { Transition } from '../order.ts';
 import { listText } from '../../consequences/emptied.ts';
 import { isJob } from '../../../model/checks/service-checks.ts';
 import { hasComposeDefaults } from '../../../model/compose-defaults.ts';
+import { HOST_BINDING } from '../../../model/networks/default-address.ts';
+import { ALL_IPV4 } from '../../../model/networks/port-options.ts';
+import { portAddresses } from '../../diagnosis/published-ports.ts';
 
 type Attachment = { readonly network: Network; readonly aliases: readonly string[] };
 type Holder = { readonly service: Service; readonly alias: string };
@@ -42,7 +45,30 @@ export function networkWarnings(
         `service ${nameOf(service)} is only on internal networks, but still publishes its ports; remove them to keep it private`,
     ),
     ...takenNames(draft, attached),
+    ...unboundServices(draft, attached),
   ];
+}
+
+/** A network never changes, so an address that its file adds later reaches only this stack's ports (MNG34). */
+function* unboundServices(
+  draft: Draft,
+  attached: ReadonlyMap<Service, readonly Attachment[]>,
+): Iterable<string> {
+  for (const { annotations, driverConfig } of draft.desired.networks) {
+    const address = driverConfig?.options[HOST_BINDING];
+    if (!address || address === ALL_IPV4) continue;
+    const lacksAddress = ({ network }: Attachment): boolean =>
+      nameOf(network) === annotations.name && !network.spec.driverConfig?.options[HOST_BINDING];
+    for (const [service, attachments] of attached) {
+      if (draft.owns(service) || !attachments.some(lacksAddress)) continue;
+      if (!service.spec.endpoint?.ports.some((port) => portAddresses(service, port).includes('')))
+        continue;
+      yield (
+        `network ${annotations.name} was created without host_binding_ipv4, so ${address} does not apply to ` +
+        `service ${nameOf(service)}, which is not in this stack; write the address in its ports`
+      );
+    }
+  }
 }
 
 /** The aliases that services of several stacks have, by network. */
