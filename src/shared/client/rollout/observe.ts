@@ -1,5 +1,6 @@
 /** Reads what `Convergence` needs to judge services. */
 import { engineOutageOf, outageMessage } from '../../model/nodes/engine-outage.ts';
+import type { Reports } from '../../model/services/databases.ts';
 import { isNodeDown, isUp } from '../../model/tasks/task-condition.ts';
 import { BRIEF } from '../../rpc/brief.ts';
 import type { Node } from '../../wire/gen/objects.ts';
@@ -14,14 +15,19 @@ import { dataAfterRollback } from '../diagnosis/diagnose-update.ts';
 /** Limits the manager's work for one request, and the responses that are in memory at once. */
 const SERVICES_PER_READ = 100;
 
-/** The observation is undefined for a service that no longer exists. */
+/**
+ * The observation is undefined for a service that no longer exists.
+ *
+ * @param readReports without it, the message of a rollback names only the data in the specs
+ */
 export async function* observeServices(
   control: Control,
   ids: readonly string[],
+  readReports?: () => Promise<Reports>,
 ): AsyncGenerator<readonly [id: string, Observation | undefined], void> {
   for (let from = 0; from < ids.length; from += SERVICES_PER_READ) {
     const batch = ids.slice(from, from + SERVICES_PER_READ);
-    const seen = await observeBatch(control, batch);
+    const seen = await observeBatch(control, batch, readReports);
     for (const id of batch) yield [id, seen.get(id)];
   }
 }
@@ -34,6 +40,7 @@ function whyDown({ status, description }: Node): string {
 async function observeBatch(
   control: Control,
   ids: readonly string[],
+  readReports: (() => Promise<Reports>) | undefined,
 ): Promise<ReadonlyMap<string, Observation>> {
   const filters = { serviceIds: ids };
   const [{ services }, { statuses }, { tasks }, current] = await Promise.all([
@@ -52,11 +59,11 @@ async function observeBatch(
   );
   const needsNodes = isAnyGlobal || mayBeDown || mayBeLost || tasks.some(isUnplaced);
   const { nodes } = needsNodes ? await control.ListNodes({}) : { nodes: [] };
-  const namesData = services.some(
-    (each) =>
-      each.updateStatus?.state === UpdateStatusUpdateState.ROLLBACK_COMPLETED &&
-      dataAfterRollback(each) !== '',
+  const rolledBack = services.filter(
+    ({ updateStatus }) => updateStatus?.state === UpdateStatusUpdateState.ROLLBACK_COMPLETED,
   );
+  const reports = rolledBack.length > 0 ? await readReports?.() : undefined;
+  const namesData = rolledBack.some((each) => dataAfterRollback(each, [], reports) !== '');
   const allServices = namesData ? (await control.ListServices({})).services : [];
   const diagnose = await taskDiagnoser(control, tasks, nodes);
   const paused = nodes.filter(({ spec }) => spec.availability === NodeSpecAvailability.PAUSE);
@@ -78,6 +85,7 @@ async function observeBatch(
       downNodes,
       nodeNames,
       allServices,
+      reports,
       diagnose,
     },
   ]);

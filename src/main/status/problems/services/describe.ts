@@ -44,6 +44,7 @@ import { releaseAdvice } from '../running-release.ts';
 import type { Found } from '../source.ts';
 import { RECENT_MS } from '../windows.ts';
 import type { Finding } from './slot.ts';
+import { reportsOf } from '../../../workloads/volumes/locate.ts';
 import { wasInterrupted } from '../../../../shared/model/tasks/task-cause.ts';
 
 /** A frequent job may skip a few runs without being stuck. */
@@ -266,7 +267,7 @@ export function describeUpdate(subject: Subject, nowMs: number): Found | undefin
   }
   const sinceMs = millisOf(service.updateStatus?.completedAt);
   if (rolledBackUntilMs(service) <= nowMs || isDeployedAfter(subject, sinceMs)) return undefined;
-  const data = dataAfterRollback(service, subject.view.services.all());
+  const data = dataAfterRollback(service, subject.view.services.all(), reportsOf(subject.view));
   const reason = `the last update failed and was rolled back${updateError(subject)}${data && `; ${data}`}`;
   return { ...common, code: 'rolled-back', sinceMs, reason };
 }
