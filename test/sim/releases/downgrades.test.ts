@@ -105,6 +105,12 @@ for (const [where, open, dbOf] of [
     assert.match(await shop.deploy({ db: dbOf('crash') }), /its data was not rolled back \(/);
   });
 
+  test(`[RLS15] the own rollback of a database in ${where} says that its data stays`, async () => {
+    const shop = await open();
+    const result = await shop.deploy({ db: { ...dbOf('crash'), ...ROLLS_BACK } });
+    assert.match(result, /its data was not rolled back \(/);
+  });
+
   test(`[RLS130] --atomic says before and afterwards that the old image returns to ${where}`, async () => {
     const shop = await open();
     assert.match(await atomicLines(shop, failing), RETURNS);
@@ -167,6 +173,19 @@ for (const [role, expected] of [
     assert.match(await atomicLines(shop, services, shop.connect(shop.callsOf(token))), expected);
   });
 }
+
+test('[RLS130] --atomic warns of a database that was removed only if a release had upgraded it', async () => {
+  for (const [tag, expected] of [
+    ['2', RETURNS],
+    ['1', /^$/],
+  ] as const) {
+    const shop = await Shop.open({ db: db('1') });
+    await shop.deploy({ db: db(tag), api: api('crash') });
+    const serviceId = shop.nodes.service('shop_db')?.id ?? assert.fail();
+    await shop.nodes.during(shop.connect().control.RemoveService({ serviceId }));
+    assert.match(await atomicLines(shop, { web: web('1'), api: api('2') }), expected);
+  }
+});
 
 test('[RLS130] --atomic does not warn once the upgrade has succeeded', async () => {
   const shop = await Shop.open({ db: db('1') });
