@@ -5,8 +5,9 @@ import { openControlSocket } from '../../../../main/cli/testing/control-socket.t
 import { implement } from '../../../../main/cluster/rpc/service.ts';
 import { readStack } from '../../../stack/in-memory.ts';
 import { ListBackupStatesResponse } from '../../../wire/gen/backups.ts';
-import { ListNamedVolumesResponse } from '../../../wire/gen/volumes.ts';
+import { ListNamedVolumesResponse, SetVolumeSettingsResponse } from '../../../wire/gen/volumes.ts';
 import { ReleaseDriver } from '../driver.ts';
+import { planDeploy } from '../plan/plan.ts';
 import { withStackLock } from './lock.ts';
 
 const OPEN = { recordId: 'v', hookOperationId: 'o', hookError: '' };
@@ -63,4 +64,37 @@ test('[BAK62] a deploy fails if after_restore fails or takes too long', async ()
   const failed = { ...OPEN, hookError: 'bad dump' };
   await assert.rejects(deploy([failed]), /bad dump.*skein backup after-restore shop_dump/);
   await assert.rejects(deploy([OPEN, OPEN], { timeoutMs: 1 }), /has not succeeded in time/);
+});
+
+test('[BAK60] the plan names a job that runs before restored data is loaded', async () => {
+  for (const [states, service, expected] of [
+    [[OPEN], 'web', /^job shop_migrate runs before .* volume shop_dump .*$/],
+    [[OPEN], 'db', /^$/],
+    [[], 'web', /^$/],
+  ] as const) {
+    const awaits = { migrate: { condition: 'service_completed_successfully' } };
+    const file = JSON.stringify({
+      services: {
+        db: { image: 'db', volumes: ['dump:/d'] },
+        migrate: { image: 'app', depends_on: ['db'] },
+        web: { image: 'app', volumes: ['dump:/d'], depends_on: awaits },
+      },
+      volumes: {
+        dump: { 'x-skein': { backup: { to: 'vault', after_restore: ['load'], service } } },
+      },
+    });
+    const desired = readStack({ name: 'shop', files: { 'compose.yaml': file } });
+    const services = [
+      implement('Volumes', {
+        ListNamedVolumes: () => ListNamedVolumesResponse.create({ volumes: [VOLUME] }),
+        SetSettings: () => SetVolumeSettingsResponse.create({ changed: true }),
+      }),
+      implement('Backups', { ListStates: () => ListBackupStatesResponse.create({ states }) }),
+    ];
+    await using socket = await openControlSocket({ hasVolumes: false, services });
+    const planned = await withCluster(socket.path, (cluster) => planDeploy(cluster, desired));
+    assert.deepEqual(planned.refusals, []);
+    const warnings = (planned.warnings ?? []).filter((text) => text.includes('after_restore'));
+    assert.match(warnings.join('\n'), expected);
+  }
 });

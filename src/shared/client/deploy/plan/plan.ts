@@ -20,7 +20,7 @@ import { planServices, type ServicesPlan } from './services.ts';
 import { type ClusterState, readState } from '../state.ts';
 import type { DesiredStack, Plan } from '../steps.ts';
 import { atomicWarnings } from './upgrades.ts';
-import { planVolumes } from './volumes.ts';
+import { earlyJobWarnings, planVolumes } from './volumes.ts';
 import { checkChange, warningsAmong, warningText } from '../../consequences/check.ts';
 import { consequences } from '../../consequences/compare.ts';
 import { specFacts } from '../../consequences/facts.ts';
@@ -153,6 +153,9 @@ export async function planDeploy(
   const restored = options?.isRollback === true ? change.specs : [];
   const reruns = await readReruns(cluster.control, current.services, restored);
   if (drafted.room) await planRoom(cluster, drafted.draft, drafted.room);
+  drafted.draft.warnings.push(
+    ...(await earlyJobWarnings(cluster, drafted.draft, drafted.remaining)),
+  );
   if (drafted.draft.isAtomic)
     drafted.draft.warnings.push(
       ...(await atomicWarnings(cluster, drafted.draft, drafted.remaining)),

@@ -8,13 +8,18 @@ import {
 import { localVolumesOf, modeName, SETTINGS_PARTS } from '../../../model/data/volumes.ts';
 import { settingsTexts } from '../../../spec/volume-settings.ts';
 import { VolumeMode, VolumeSettings } from '../../../wire/gen/volume_records.ts';
-import { type Draft, nameOf } from '../draft.ts';
+import { type Draft, isPlaceholder, nameOf } from '../draft.ts';
 import { checkVolumeOwners } from './volume-clashes.ts';
 import { unfenceableText, whyUnfenceable } from '../../../model/data/unfenceable.ts';
 import type { VolumeProtection } from '../../../stack/volume-settings.ts';
 import { scopedName } from '../../../model/stack-names.ts';
 import { stackOf } from '../../../stack/labels.ts';
 import type { Transition } from '../order.ts';
+import { withDependencies } from '../../../model/depends-on.ts';
+import { awaitedJobs } from '../../../model/services/releases.ts';
+import type { Service } from '../../../wire/gen/objects.ts';
+import type { Cluster } from '../../cluster.ts';
+import { ifOffered } from '../../consequences/check.ts';
 
 /** The changes in words; undefined if the leader refuses them. */
 type Details = readonly string[] | undefined;
@@ -52,22 +57,58 @@ function hookServicesOf(
   );
 }
 
+function loadsVolume(
+  draft: Draft,
+  { name, settings }: VolumeProtection,
+  service: Service,
+): boolean {
+  if (!settings.backup?.afterRestore.length) return false;
+  const keys = [settings.backup.service || hookServicesOf(draft, name, settings)].flat();
+  return keys.some((key) =>
+    [key, scopedName(stackOf(service) ?? '', key)].includes(nameOf(service)),
+  );
+}
+
 /** Puts new services that run `after_restore` first: the leader holds back the others only once these exist (BAK60). */
 export function loadersFirst(
   draft: Draft,
   transitions: readonly Transition[],
 ): readonly Transition[] {
-  const names = (draft.desired.volumeProtections ?? []).flatMap(({ name, settings }) =>
-    settings.backup?.afterRestore.length
-      ? settings.backup.service || hookServicesOf(draft, name, settings)
-      : [],
-  );
+  const { volumeProtections = [] } = draft.desired;
   const loaders = transitions.filter(
     ({ role, after }) =>
-      role === 'created' &&
-      names.some((name) => [name, scopedName(stackOf(after) ?? '', name)].includes(nameOf(after))),
+      role === 'created' && volumeProtections.some((each) => loadsVolume(draft, each, after)),
   );
   return [...new Set([...loaders, ...transitions])];
+}
+
+/**
+ * The jobs that run before restored data is loaded, because the new service that loads it waits for them (BAK46).
+ *
+ * @param remaining the services after the deploy
+ */
+export async function earlyJobWarnings(
+  { backups, volumes }: Cluster,
+  draft: Draft,
+  remaining: readonly Service[],
+): Promise<string[]> {
+  const created = remaining.filter(({ id }) => isPlaceholder(id));
+  const early = (draft.desired.volumeProtections ?? []).flatMap((volume) => {
+    const loaders = created.filter((each) => loadsVolume(draft, volume, each));
+    const jobs = [...withDependencies(loaders, created)].flatMap(({ spec }) => awaitedJobs(spec));
+    return Array.from(new Set(jobs), (job) => ({ job, name: volume.name }));
+  });
+  if (early.length === 0) return [];
+  const { states = [] } = (await ifOffered(backups.ListStates({}))) ?? {};
+  const open = new Set(states.flatMap((each) => (each.hookOperationId ? each.recordId : [])));
+  const listed = open.size === 0 ? undefined : await ifOffered(volumes.ListNamedVolumes({}));
+  return early
+    .filter(({ name }) => listed?.volumes.some((each) => each.name === name && open.has(each.id)))
+    .map(
+      ({ job, name }) =>
+        `job ${job} runs before the after_restore command of volume ${name} loads the restored data, because that command's service waits for the job. ` +
+        "If the job needs that data, run the command in the database's service",
+    );
 }
 
 /** The leader would refuse these services, but only in the middle of the deploy. */
