@@ -299,7 +299,10 @@ export class HostSetup {
   /** For a host that is already a node: installs missing programs, and starts it if it is stopped. Returns its unit. */
   async resume(facts: Facts, { role }: Identity): Promise<Role | undefined> {
     const note = this.#flags.package === undefined ? '' : '; ignoring --package';
-    this.report(`already a ${role}${note}`);
+    // `cluster apply` has started the node itself, in this run or an interrupted one.
+    this.report(
+      `${facts.hasUnfinishedFile ? 'finishing its set-up as' : 'already'} a ${role}${note}`,
+    );
     await this.#complete(facts);
     const [active] = facts.activeUnits;
     // It may have been started by hand.

@@ -26,6 +26,17 @@ const nodeThatIs = (state: NodeStatusState): Node =>
     description: { hostname: 'three', engine: { plugins: [{ type: MESH_PLUGIN, name: '7947' }] } },
   });
 
+test('a node that cluster apply has started is not reported as an existing one', async (t) => {
+  const { setup, lines } = await setUp(t);
+  const identity = { clusterId: 'c', nodeId: 'n', role: 'manager' } as const;
+  await setup.resume(factsIn('daemon=yes\nunfinished=yes\n'), identity);
+  await setup.resume(factsIn('daemon=yes\n'), identity);
+  assert.deepEqual(lines.join('').match(/(?<=: ).* a manager/g), [
+    'finishing its set-up as a manager',
+    'already a manager',
+  ]);
+});
+
 test('[SET32] a node that is down is named as untested', async (t) => {
   const { setup, lines } = await setUp(t);
   const logins = { manager: undefined, hosts: {} };
