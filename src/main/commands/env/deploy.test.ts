@@ -176,6 +176,7 @@ test('[ENV19] config prints the name of the stack whose values it shows', async 
     assert.match((await run('stack:config', flag)).stdout, /^name: shop-staging$/m);
   await write('compose.yaml', web('command: run').replace(KEY, ''));
   assert.match((await run('stack:config', '--env-file', staging)).stdout, /^name: shop$/m);
+  assert.match((await run('stack:config', '--stack=shop-staging')).stdout, /^name: shop-staging$/m);
 });
 
 test('[ENV11] an older manager refuses the key', async (t) => {

@@ -65,13 +65,15 @@ export function wholeFile(
   const isInvalid = [...new Set(warnings).difference(new Set(notes))].some(
     (error) => !payloads.has(placeKey(error)),
   );
-  return { text: yamlOf(withDollars(withStackName(whole, loaded.stack))), warnings, isInvalid };
+  // Stored values belong to one stack, so they are not printed under the name of another.
+  const isRenamed = options.name !== undefined || variablesKeyIn(whole) !== undefined;
+  const named = isRenamed ? withStackName(whole, loaded.stack) : whole;
+  return { text: yamlOf(withDollars(named)), warnings, isInvalid };
 }
 
-/** Stored values belong to one stack, so they are not printed under the name of another. */
 function withStackName(file: Tree, stack: string): Tree {
   const name = entriesOf(file).get('name');
-  if (name === undefined || variablesKeyIn(file) === undefined) return file;
+  if (name === undefined) return file;
   return withEntries(file, [['name', { ...name, value: textAt(name.place, stack) }]]);
 }
 
