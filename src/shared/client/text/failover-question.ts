@@ -30,20 +30,33 @@ export function failoverQuestion(
 }
 
 /** The restores that the failover undoes, and the backups and copies that may lose less. */
-const copyWarnings = (
+function copyWarnings(
   { hostname }: NamedVolume,
   volumes: readonly NamedVolume[],
   { names, source, positions }: FailOverVolumeResponse,
-): readonly string[] =>
-  volumes
-    .filter((each) => each.hostname === hostname && names.includes(each.name))
-    .flatMap(({ name, record, backupAt }) => [
-      record === undefined ? '' : undoWarning(record, source?.nodeId),
-      ...newerBackupSentences(name, { backupAt, position: positions[name] }),
-      ...(record === undefined ? [] : unusedCopySentences(record, source?.nodeId, positions[name])),
-    ])
+): readonly string[] {
+  const planned = volumes.filter((each) => each.hostname === hostname && names.includes(each.name));
+  const points = Map.groupBy(planned, (each) => each.backupPoint?.id || each).values();
+  // One restore keeps the parts of a point consistent, so each point gets one sentence.
+  const backups = [...points].flatMap((parts) =>
+    parts
+      .flatMap(({ name, backupAt }) => {
+        const others = parts.map((each) => each.name).filter((each) => each !== name);
+        return newerBackupSentences(name, { backupAt, position: positions[name] }, others);
+      })
+      .slice(0, 1),
+  );
+  const records = planned.flatMap(({ record }) => record ?? []);
+  return [
+    ...records.map((record) => undoWarning(record, source?.nodeId)),
+    ...backups,
+    ...records.flatMap((record) =>
+      unusedCopySentences(record, source?.nodeId, positions[record.name]),
+    ),
+  ]
     .filter((warning) => warning !== '')
     .map((warning) => `${warning}.`);
+}
 
 function mismatchWarnings(
   { record }: NamedVolume,

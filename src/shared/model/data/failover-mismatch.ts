@@ -52,15 +52,20 @@ export function mismatchSentences(
   ];
 }
 
-/** Empty unless the volume has a backup that is provably newer than the copy of a failover. */
+/**
+ * Empty unless the volume has a backup that is provably newer than the copy of a failover.
+ * @param others the failover's other volumes whose backups belong to the same restore point
+ */
 export function newerBackupSentences(
   name: string,
   { backupAt, position }: Pick<AutomaticFailover, 'backupAt' | 'position'>,
+  others: readonly string[] = [],
 ): readonly string[] {
   if (orderOf(DataPosition.create({ earliest: backupAt }), position) !== 'newer') return [];
+  const names = [name, ...others];
   return [
-    `The backup of ${name} from ${secondText(millisOf(backupAt))} is newer than the copy: ` +
-      `find its ID with "skein backup ls ${name}", and use it with "skein backup restore ${name} --id ID"`,
+    `The backup of ${names.join(', ')} from ${secondText(millisOf(backupAt))} is newer than the copy: ` +
+      `find its ID with "skein backup ls ${name}", and use it with "skein backup restore ${names.join(' ')} --id ID"`,
   ];
 }
 
