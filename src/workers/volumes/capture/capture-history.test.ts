@@ -44,15 +44,15 @@ test('[VND15] two copies in quick succession are not extrapolated to a day', () 
   history.add('rec', 'copy', { pausedMs: 100, bytes: 5000 });
   clock.nowMs += 1000;
   history.add('rec', 'copy', { pausedMs: 100, bytes: 1000 });
-  assert.equal(history.costOf('rec', 'copy')?.dailyBytes, 6000);
+  assert.equal(history.costOf('rec', 'copy')?.dailyBytes, 1000);
 });
 
-test('[VND15] backups are added up for a day, and then report their rate', () => {
+test('[VND15] backups after the first are added up for a day, and then report their rate', () => {
   const { clock, history } = setUp();
   const daily = [0, 1, 23, 24, 168].map((hours) => {
     clock.nowMs += hours * HOUR;
     history.add('rec', 'backup', { pausedMs: 1, bytes: 7000 });
     return history.costOf('rec', 'backup')?.dailyBytes;
   });
-  assert.deepEqual(daily.toSpliced(2, 1), [7000, 14_000, 7000, 1000]);
+  assert.deepEqual(daily.toSpliced(2, 1), [0, 7000, 7000, 1000]);
 });

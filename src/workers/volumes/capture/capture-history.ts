@@ -62,7 +62,7 @@ export class CaptureHistory {
 
   /**
    * Captures are only added up until a day has passed, because those on request can be seconds apart. A few copies
-   * are enough for a rate, since most follow the schedule. The rate leaves out the first, which has filled the mirror.
+   * are enough for a rate, since most follow the schedule. The first is left out, because it has filled the mirror.
    */
   costOf(recordId: string, purpose: Purpose): CaptureCost | undefined {
     const { samples = [] } = this.#volumes.get(recordId)?.[purpose] ?? {};
@@ -77,7 +77,7 @@ export class CaptureHistory {
       .toSorted((a, b) => a - b);
     return {
       pause: durationOf(pauses[(pauses.length - 1) >> 1] ?? 0),
-      dailyBytes: Math.round(isRate ? (sum(samples.slice(1)) * DAY_MS) / spanMs : sum(samples)),
+      dailyBytes: Math.round(sum(samples.slice(1)) * (isRate ? DAY_MS / spanMs : 1)),
     };
   }
 

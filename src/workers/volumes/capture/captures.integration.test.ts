@@ -335,6 +335,8 @@ describe('captures', { skip: whyNoCopies(), concurrency: true }, () => {
 
   test('[VND15] a capture reports its pause and the bytes that it has written', async (t) => {
     const { engine, path, captures, capture } = await setUp(t, 16 << 20);
+    // The first capture is not counted.
+    await (await capture())[Symbol.asyncDispose]();
     shell(path, 'head -c 1M /dev/urandom >still');
     await sleep(1200);
     engine.onCall = (call) => void (call === 'pause db' && shell(path, 'head -c 8K still >new'));

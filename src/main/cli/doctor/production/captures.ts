@@ -20,7 +20,8 @@ const NOTICED_MS = 1000;
 const seconds = (ms: number): string => `${Number((ms / 1000).toFixed(1))}s`;
 
 const costText = (subject: string, { pause, dailyBytes }: CaptureCost): string =>
-  `${subject} pause its writers for ${seconds(durationMs(pause))} each, and write ${sizeText(dailyBytes, 'spaced')} a day to its disk`;
+  `${subject} pause its writers for ${seconds(durationMs(pause))} each` +
+  (dailyBytes > 0 ? `, and write ${sizeText(dailyBytes, 'spaced')} a day to its disk` : '');
 
 /** Twice the node's volumes with copies or backups and its standby copies. The pool grows from there by itself. */
 function poolSize(volumes: readonly NamedVolume[], nodeId: string, freeBytes: number): string {
