@@ -184,7 +184,9 @@ test('[IMG46] an engine that does not reach the listener gets no tag, and is ask
 
 test('dry runs and diffs build nothing, and show no change of the image', async (t) => {
   const { docker, run, write, deploy } = await setUp(t);
-  assert.match((await deploy(WEB, '--dry-run')).stdout, /service shop_web/);
+  const first = await deploy(WEB, '--dry-run');
+  assert.match(first.stdout, /service shop_web/);
+  assert.doesNotMatch(first.stderr, /was not built/, 'a new service has no changes to show');
   assert.deepEqual(docker.takeCalls(/./), []);
   await deploy(WEB);
   docker.takeCalls(/./);

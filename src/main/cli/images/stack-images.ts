@@ -180,10 +180,10 @@ class StackImages {
       : onlyProcesses(this.#nodes);
     if (needsNoImage) return spec;
     if (isDryRun) {
+      if (stored === undefined) return spec;
       terminal.err(
         `Note: the image of service ${build.key} was not built, so changes to its sources are not shown\n`,
       );
-      if (stored === undefined) return spec;
       const found = this.#options.flags['no-build'] ? await this.#localImages(job) : [];
       const kept = withImageOf(spec, stored);
       return found ? withOrigin(kept, await this.#originOf(job, found), false) : kept;
