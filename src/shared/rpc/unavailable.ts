@@ -21,8 +21,8 @@ export const redirected = (from: string): RpcError =>
   new RpcError(Code.RESOURCE_EXHAUSTED, `${REDIRECTED}[${from}]`);
 
 /**
- * The manager that was asked leads no more, or not yet, and did nothing: while leaders change, two
- * managers may differ on who leads.
+ * The request reached a manager that is not the leader, and had no effect. During a change of leader, two
+ * managers may disagree about which one it is.
  */
 export const isRedirectRefusal = (error: RpcError): boolean =>
   error.code === Code.RESOURCE_EXHAUSTED && error.message.startsWith(REDIRECTED);
