@@ -3,7 +3,11 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Code, RpcError } from '../../../shared/rpc/errors.ts';
-import { CreateBackupResponse, ListBackupsResponse } from '../../../shared/wire/gen/backups.ts';
+import {
+  CreateBackupResponse,
+  DrillProgress,
+  ListBackupsResponse,
+} from '../../../shared/wire/gen/backups.ts';
 import { FakeTerminal, openControlSocket } from '../../cli/testing/control-socket.ts';
 import { implement } from '../../cluster/rpc/service.ts';
 import { nodeWithDocker, runAnonymous } from '../testing/anonymous-stack.ts';
@@ -48,6 +52,12 @@ test('[ANON17] an anonymous volume is shown and found by its service and path', 
       }),
     ListBackups: (request) =>
       ListBackupsResponse.create({ backups: request.name === 'shop' ? [] : [backup] }),
+    async Drill(_request, _caller, sink) {
+      await sink.write(
+        DrillProgress.create({ text: `Restoring backup b1 of ${name} on node one` }),
+      );
+      await sink.write(DrillProgress.create({ proof: { backupId: 'b1' } }));
+    },
   });
   await using own = await openControlSocket({ nodes: [nodeWithDocker('28')], services: [backups] });
   const write = await runAnonymous(own.store, 'shop_cache');
@@ -65,6 +75,8 @@ test('[ANON17] an anonymous volume is shown and found by its service and path', 
   assert.match(created, /volume shop_cache:\/data is empty; see "skein volume inspect a{64}"/);
   for (const argv of [[], ['shop']])
     assert.match(await output('backup:ls', ...argv), / shop_cache:\/data/);
+  const drilled = await output('backup:drill', 'shop_cache:/data');
+  assert.match(drilled, /of volume shop_cache:\/data was restored.*b1 of shop_cache:\/data on/s);
   assert.match(await output('backup:ls', '--format=json', 'shop_cache:/data'), /"volume":"a{64}"/);
 });
 

@@ -4,13 +4,14 @@ import { requireFeature } from '../../../shared/client/features.ts';
 import { findLiveNode } from '../../../shared/client/lookup.ts';
 import { whyOf } from '../../../shared/kit/why.ts';
 import { tookText } from '../../../shared/model/backups/drills.ts';
+import { volumeTitle, withAllTitles } from '../../../shared/model/data/volume-titles.ts';
 import { Code, hasCode } from '../../../shared/rpc/errors.ts';
 import { volumeArgument } from '../../cli/backup/lookup.ts';
 import { ClientCommand } from '../../cli/base-commands/client-command.ts';
 import { CommandError } from '../../cli/command-error.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { singleLine } from '../../cli/terminal/terminal-text.ts';
-import { findTrackedVolume } from '../../cli/volume/lookup.ts';
+import { findTrackedVolume, listVolumes } from '../../cli/volume/lookup.ts';
 import { proofJson } from '../../cli/volume/present.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import type { NamedVolume } from '../../../shared/wire/gen/volumes.ts';
@@ -53,14 +54,16 @@ export class BackupDrillCommand extends ClientCommand {
 
   async #drill(
     cluster: Cluster,
-    { id: recordId, name }: NamedVolume,
+    volume: NamedVolume,
     nodeId: string,
     format: string,
   ): Promise<string> {
+    const [recordId, name] = [volume.id, volumeTitle(volume)];
+    const all = await listVolumes(cluster);
     let cause = 'the manager sent no result';
     try {
       for await (const { text, proof } of cluster.backups.Drill({ recordId, nodeId })) {
-        if (proof === undefined) this.terminal.err(`${singleLine(text)}\n`);
+        if (proof === undefined) this.terminal.err(`${singleLine(withAllTitles(text, all))}\n`);
         else if (format === 'json') return JSON.stringify(proofJson(proof));
         else
           return `Backup ${proof.backupId} of volume ${name} was restored and passed its check in ${tookText(proof)}.`;
