@@ -143,8 +143,9 @@ async function main(): Promise<number> {
     process.stderr.write(`${mistake.split('. To specify')[0]}\n\n${USAGE}`);
     return 2;
   }
-  if (values.help) {
-    process.stdout.write(USAGE);
+  if (values.help || args.includes('--help') || args.includes('-h')) {
+    const named = await BENCHES[positionals[0] ?? '']?.();
+    process.stdout.write(named?.bench.usage ?? USAGE);
     return 0;
   }
   if (name === 'all') return runAll();

@@ -12,9 +12,26 @@ import { ratios } from './kit/stats.ts';
 import { type Figure, ROW_NAMES, ROWS, type Size } from './million/rows.ts';
 import { announce, runRow } from './million/run.ts';
 import { baseOf } from './tasks/sides.ts';
-import { alignerOf, cell, FOOT } from './tasks/table.ts';
+import { alignerOf, cell, footOf } from './tasks/table.ts';
 
 const TINY: Size = { services: 5, replicas: 4, workers: 4 };
+
+const USAGE = `Usage: npm run bench -- million [-- FLAGS]
+
+  --services N   the number of services
+  --replicas N   the tasks of each service
+  --workers N    the number of simulated workers
+  --rows LIST    the rows to run, separated by commas (default: million)
+  --rounds N     how often each row runs (default: 1)
+  --base COMMIT  also runs that version, for comparison
+
+The rows, and their default sizes:
+${ROW_NAMES.map((name) => `  ${name.padEnd(13)}  ${sizeText(ROWS[name].size)}`).join('\n')}
+`;
+
+function sizeText({ services, replicas, workers }: Size): string {
+  return `${services} services of ${replicas} on ${workers} workers`;
+}
 
 function optionsOf({ args, size: runSize }: Session) {
   const text = { type: 'string' } as const;
@@ -63,8 +80,7 @@ async function run(session: Session): Promise<void> {
   if (base !== undefined) session.note(`base is ${base.name}`);
   announce(session, options.rows, options.rounds * sides.length);
   for (const row of options.rows) {
-    const { services, replicas, workers } = row.size;
-    const title = `${row.name}, ${services} services of ${replicas} on ${workers} workers`;
+    const title = `${row.name}, ${sizeText(row.size)}`;
     const rounds = new Map<string, Figure[][]>();
     for (let round = 0; round < options.rounds; round += 1) {
       for (const side of round % 2 === 0 ? sides : sides.toReversed()) {
@@ -75,13 +91,15 @@ async function run(session: Session): Promise<void> {
     }
     const head = [title, ...sides, base === undefined ? '' : 'skein / base'];
     const lines = [head, ...report(session, title, rounds)];
-    session.note(['', ...lines.map(alignerOf(lines)), ''].join('\n'));
+    const checked = row.checked === undefined ? [] : [`Checked: ${row.checked}.`];
+    session.note(['', ...lines.map(alignerOf(lines)), ...checked, ''].join('\n'));
   }
-  session.note(FOOT);
+  session.note(footOf(options.rounds));
 }
 
 export const bench: Bench = {
   about: 'a million tasks on 5,000 simulated workers, commands beside them, and a killed manager',
+  usage: USAGE,
   onRequest: true,
   hasTable: true,
   run,

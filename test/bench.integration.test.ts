@@ -97,6 +97,21 @@ test('--help prints the usage, and so does an unknown flag', () => {
   assert.equal(wrong.out, `Unknown option '--bogus'\n\n${help.out}`);
 });
 
+test('million lists its own flags, for --help on either side of "--"', () => {
+  for (const { status, out } of [bench('million', '--', '--help'), bench('million', '--help')]) {
+    assert.equal(status, 0, out);
+    assert.match(out, /--services N.*\n.*--replicas N.*\n.*--workers N/);
+  }
+});
+
+longTest('million says what it checked, and names medians only after several rounds', () => {
+  const tiny = ['million', '--tiny', '--rows=million'];
+  const { out } = bench(...tiny);
+  assert.match(out, /^Checked: no task was stopped or replaced after the kill\.$/m);
+  assert.doesNotMatch(out, /Medians/);
+  assert.match(bench(...tiny, '--rounds=2').out, /^Medians/m);
+});
+
 longTest('a benchmark that cannot run says why, without a stack', () => {
   const { status, out } = bench('peers', '--rounds=0');
   assert.equal(status, 2);

@@ -82,6 +82,8 @@ export type Session = {
 
 export type Bench = {
   readonly about: string;
+  /** The help for its own flags. */
+  readonly usage?: string;
   /** Variables of the environment that the benchmark's process is started with, beside its own. */
   readonly environment?: Readonly<Record<string, string>>;
   /** Too long for a run of all benchmarks: it runs only when it is named. */

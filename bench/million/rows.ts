@@ -94,6 +94,8 @@ async function list({ manager }: Cluster): Promise<number> {
   return lines.length;
 }
 
+const NONE_REPLACED = 'no task was stopped or replaced after the kill';
+
 /** Kills the leader, and waits until all workers have a session with its successor. */
 async function kill(cluster: Cluster, next: () => Promise<SkeinManager>): Promise<Figure[]> {
   const { manager, crowd, size } = cluster;
@@ -218,6 +220,8 @@ export type Row = {
   readonly size: Size;
   readonly managers: number;
   readonly hasNetworks?: boolean;
+  /** What `run` asserts, for the line under the row's table. */
+  readonly checked?: string;
   readonly run: (cluster: Cluster) => Promise<Figure[]>;
 };
 
@@ -226,7 +230,12 @@ const TENTH: Size = { services: 100, replicas: 1000, workers: 500 };
 export const ROW_NAMES = ['million', 'busy', 'networks', 'failover'] as const;
 
 export const ROWS: Readonly<Record<(typeof ROW_NAMES)[number], Row>> = {
-  million: { size: { services: 1000, replicas: 1000, workers: 5000 }, managers: 1, run: million },
+  million: {
+    size: { services: 1000, replicas: 1000, workers: 5000 },
+    managers: 1,
+    checked: NONE_REPLACED,
+    run: million,
+  },
   busy: { size: TENTH, managers: 1, run: busy },
   networks: {
     size: { services: 5000, replicas: 2, workers: 50 },
@@ -234,5 +243,5 @@ export const ROWS: Readonly<Record<(typeof ROW_NAMES)[number], Row>> = {
     hasNetworks: true,
     run: networks,
   },
-  failover: { size: TENTH, managers: 3, run: failover },
+  failover: { size: TENTH, managers: 3, checked: NONE_REPLACED, run: failover },
 };

@@ -11,9 +11,14 @@ export type Row = {
 };
 
 const HEAD = ['Work', 'Manager', 'Rounds', 'Time', "Managers' CPU", 'Sent'];
-export const FOOT =
-  'Medians, with the range of the rounds. The workers are simulated, and start no containers.\n' +
-  '--verbose prints every figure.';
+
+/** The lines under a table whose figures have up to this many rounds. */
+export const footOf = (rounds: number): string =>
+  (rounds > 1 ? 'Medians, with the range of the rounds. ' : '') +
+  'The workers are simulated, and start no containers.\n--verbose prints every figure.';
+
+const mostRounds = (works: readonly Row['sides'][]): number =>
+  Math.max(...works.flatMap((sides) => Array.from(sides.values(), ({ length }) => length)));
 
 const METRICS = {
   time: ({ wallMs }: Costs) => wallMs / 1000,
@@ -64,7 +69,8 @@ export function table(rows: readonly Row[]): string {
   const body = [...Map.groupBy(rows, ({ conditions }) => conditions)].flatMap(
     ([conditions, own]) => [conditions, ...own.flatMap(linesOf).map(aligned)],
   );
-  return ['', aligned(HEAD), ...body, '', FOOT].join('\n');
+  const foot = footOf(mostRounds(rows.map(({ sides }) => sides)));
+  return ['', aligned(HEAD), ...body, '', foot].join('\n');
 }
 
 /** Skein's manager with the same workers as Docker's. */
@@ -86,5 +92,7 @@ export function headlineTable(title: string, works: ReadonlyMap<string, Row['sid
       lines.push(['  docker / skein', ...compared]);
     }
   }
-  return ['', ...lines.map(alignerOf(lines)), '', FOOT].join('\n');
+  return ['', ...lines.map(alignerOf(lines)), '', footOf(mostRounds([...works.values()]))].join(
+    '\n',
+  );
 }
