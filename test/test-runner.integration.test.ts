@@ -18,6 +18,11 @@ const SHARES = `
   await new Promise((resolve) => setTimeout(resolve, 100));
   describe('a suite', () => test('a test', () => calls.push('test')));`;
 
+const PASSES = `test('unremarkable', (t) => { t.diagnostic('unremarkable'); console.log('unremarkable'); });`;
+const FAILS = `test('earlier', () => { console.log('to stdout'); console.error('to stderr'); });
+test('wrong', (t) => { t.diagnostic('seed 42'); throw new Error('a bug'); });
+test('later', () => {});`;
+
 const root = mkdtempSync(join(tmpdir(), 'skein-runner-'));
 after(() => rmSync(root, { recursive: true }));
 for (const part of ['package.json', 'tools/test.ts', 'tools/test-runner', 'test/support/long.ts']) {
@@ -35,6 +40,12 @@ for (const [path, code] of Object.entries({
   'src/fails/hook.test.ts': "test.after(() => { throw new Error('after'); }); test('a', () => {});",
   'src/fails/late.test.ts': "test('a', () => new Promise((_, fail) => setTimeout(fail, 20)));",
   'src/fails/skips.test.ts': "test('a test', (t) => t.skip('needs root'));",
+  'prints/passes.test.ts': PASSES,
+  'prints/fails.test.ts': FAILS,
+  'prints/killed.test.ts': `test('a', () => { console.error('last words'); process.kill(process.pid, 'SIGKILL'); });`,
+  'src/prints/a.test.ts': "test('unremarkable', () => {});",
+  'src/prints/b.test.ts': FAILS,
+  'src/prints/c.test.ts': "test('unremarkable', () => {});",
   'chance/a.test.ts': "test('a', () => { if (process.env.FAILS) throw new Error('a race'); });",
   'test/sim/a.test.ts': "test('a seed', () => { throw new Error('a bug'); });",
   'test/e2e/overload.test.ts': `import { longTest } from '../support/long.ts'; longTest('a long file', () => {});`,
@@ -87,7 +98,7 @@ test('only --ci leaves out long tests, without a skip, and a variable adds its f
     [['--ci', 'e2e'], { SKEIN_TEST_ALL_LOADS: '1' }, 'cluster,long file'],
     [['test/e2e'], { SKEIN_TEST_LONG: '0' }, 'cluster,long file,long test'],
   ] as const) {
-    const { status, stdout } = npmTest(args, 'true', env);
+    const { status, stdout } = npmTest([...args, '--verbose'], 'true', env);
     assert.equal(status, 0, stdout);
     assert.equal(
       stdout
@@ -102,11 +113,73 @@ test('only --ci leaves out long tests, without a skip, and a variable adds its f
 test('a file that fails to load fails the run', () => {
   const { status, stdout } = npmTest(['crashes']);
   assert.equal(status, 1);
-  assert.match(stdout, /Failed:\n {2}crashes\/a.test.ts\n/);
+  assert.match(stdout, /Error: on load[^]*Failed:\n {2}crashes\/a.test.ts\n/);
+});
+
+test("a passing run prints Node's counts and the seed, and its tests only with --verbose", () => {
+  for (const flags of [[], ['--ci']]) {
+    const { status, stdout } = npmTest([...flags, 'prints/passes.test.ts']);
+    assert.equal(status, 0, stdout);
+    assert.match(stdout, /^ℹ tests 1\n.*\nℹ pass 1\nℹ fail 0\n.*\nℹ skipped 0\n[^]*^Seed: 1$/m);
+    assert.doesNotMatch(stdout, /unremarkable/);
+  }
+  assert.match(npmTest(['--verbose', 'prints/passes.test.ts']).stdout, /✔ unremarkable/);
+});
+
+test('only a file that fails or is killed is reported in full, also in a shared process', () => {
+  for (const [folder, texts] of [
+    ['prints', ['test at prints/fails.test.ts:3:1', 'last words', '✖ prints/killed.test.ts']],
+    ['src/prints', ['test at src/prints/b.test.ts:3:1']],
+  ] as const) {
+    const { status, stdout } = npmTest([folder]);
+    assert.equal(status, 1);
+    for (const text of [
+      ...texts,
+      '✔ earlier',
+      '✔ later',
+      'to stdout',
+      'to stderr',
+      'ℹ seed 42',
+      'Error: a bug',
+    ])
+      assert.ok(stdout.includes(text), `no "${text}" in:\n${stdout}`);
+    assert.doesNotMatch(stdout, /unremarkable/);
+  }
+});
+
+test('progress counts files, also those of a shared process, and names a running one', () => {
+  const fast = 'const every = setInterval; globalThis.setInterval = (call) => every(call, 1);';
+  const { stdout } = spawnSync(
+    process.execPath,
+    [
+      '--import',
+      `data:text/javascript,${fast}`,
+      'tools/test.ts',
+      'src/shares',
+      'test/e2e/a.test.ts',
+    ],
+    { cwd: root, env: {}, encoding: 'utf8' },
+  );
+  assert.match(stdout, /^after \d+ s: 3 of 4 files done, running test\/e2e\/a.test.ts$/m);
+});
+
+test('the output of a linter is printed only if it fails', (t) => {
+  const bin = join(root, 'bin');
+  mkdirSync(bin);
+  t.after(() => rmSync(bin, { recursive: true }));
+  for (const [name, code] of Object.entries({ oxfmt: 0, oxlint: 1, knip: 0 }))
+    writeFileSync(
+      join(bin, name),
+      `#!/bin/sh\necho ${name} out; echo ${name} err >&2; exit ${code}`,
+      { mode: 0o755 },
+    );
+  const { status, stdout } = npmTest(['lint'], '', { PATH: bin });
+  assert.equal(status, 1);
+  assert.deepEqual(stdout.match(/^\w+ (?:out|err)$/gm)?.toSorted(), ['oxlint err', 'oxlint out']);
 });
 
 test("a component's files share a process, unless they use its state", () => {
-  const { status, stdout } = npmTest(['src/shares']);
+  const { status, stdout } = npmTest(['src/shares', '--verbose']);
   assert.equal(status, 0, stdout);
   const [first, ...others] = stdout.match(/(?<=✔ shared in )\d+/g) ?? [];
   assert.deepEqual(others, [first]);
@@ -137,7 +210,7 @@ test('only --keep-going runs the stages after a failure, and the summary has the
   const stopped = npmTest(['crashes', 'sim']);
   assert.equal(stopped.status, 1);
   assert.doesNotMatch(stopped.stdout, /== sim/);
-  const { status, stdout } = npmTest(['--keep-going', 'crashes', 'sim', 'e2e']);
+  const { status, stdout } = npmTest(['--keep-going', '--verbose', 'crashes', 'sim', 'e2e']);
   assert.equal(status, 1);
   assert.match(stdout, /✔ a cluster/);
   assert.match(stdout, /First errors:\n.*crashes\/a.test.ts\n.*\n {2}a seed\n {4}a bug\n/);
@@ -186,7 +259,7 @@ test("--changed runs the tests of a branch's commits and of its new files", (t) 
   git('commit', '-qm', 'Add a file');
   writeFileSync(join(root, 'src/fails/new.ts'), '');
   t.after(() => rmSync(join(root, 'src/fails/new.ts')));
-  const { stdout } = npmTest(['--changed', '--keep-going']);
+  const { stdout } = npmTest(['--changed', '--keep-going', '--verbose']);
   assert.match(stdout, /== types[^]*✔ shared in[^]*Failed:\n(?: {2}src\/fails\/.*\n){3}\n/);
   assert.doesNotMatch(stdout, /a cluster|a seed/);
 });

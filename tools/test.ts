@@ -1,8 +1,8 @@
 /**
  * `npm test` runs the quick checks, `npm test -- --all` every stage, and `npm test -- STAGE|PATH...` a part.
  * `--changed` runs what belongs to a branch's changes, and `--ci` leaves out the long stage.
- * It stops at the first stage that fails, unless `--keep-going` is given. Only `npm test -- install` installs
- * anything on the system. See docs/contributing/testing.md.
+ * It stops at the first stage that fails, unless `--keep-going` is given. `--verbose` prints every test.
+ * Only `npm test -- install` installs anything on the system. See docs/contributing/testing.md.
  */
 import { spawn } from 'node:child_process';
 import { hash, randomInt } from 'node:crypto';
@@ -84,15 +84,27 @@ const ONLY_WITH_ALL: Partial<Record<Stage, string>> = {
   'docker-20.10': 'a selection again on Docker 20.10; needs root',
 };
 
+/** The time between two lines of progress. */
+const PROGRESS_MS = { quick: 30_000, other: 60_000 };
+
+const isVerbose = process.argv.includes('--verbose');
 const results = new Results();
 const print = (text: string): void => void process.stdout.write(text);
 
+/** Prints the command's output only if it fails, or with `--verbose`. */
 function command(line: string): Promise<boolean> {
   const [program = '', ...args] = line.split(' ');
   return new Promise((resolve) => {
-    spawn(program, args, { stdio: 'inherit', cwd: ROOT })
+    const child = spawn(program, args, { stdio: isVerbose ? 'inherit' : 'pipe', cwd: ROOT });
+    const output: Buffer[] = [];
+    for (const stream of [child.stdout, child.stderr])
+      stream?.on('data', (chunk: Buffer) => output.push(chunk));
+    child
       .on('error', ({ message }) => process.stderr.write(`cannot run ${program}: ${message}\n`))
-      .on('close', (status) => resolve(status === 0));
+      .on('close', (status) => {
+        if (status !== 0) print(String(Buffer.concat(output)));
+        resolve(status === 0);
+      });
   });
 }
 
@@ -130,7 +142,9 @@ const background = new Map<string, () => Promise<boolean>>();
 
 function startInBackground(name: string, files: readonly string[], options: RunOptions): void {
   const output: string[] = [];
-  const running = runFiles(longFirst(files), options, results, (text) => output.push(text));
+  const running = runFiles(longFirst(files), { ...options, isVerbose }, results, (text) =>
+    output.push(text),
+  );
   print(`\n== ${name}: started in the background\n`);
   background.set(name, () =>
     timed(`${name} (waiting for the rest)`, () => running.finally(() => print(output.join('')))),
@@ -172,7 +186,7 @@ async function runStep(
   { keepsGoing, isQuick, isCi }: Mode,
 ): Promise<boolean> {
   const tests = (options: RunOptions, some = files): Promise<boolean> =>
-    runFiles(longFirst(some), options, results, print);
+    runFiles(longFirst(some), { ...options, isVerbose }, results, print);
   switch (stage) {
     case 'install':
       return install();
@@ -281,8 +295,8 @@ const leftOut = (files: readonly string[]): readonly string[] => [
 ];
 
 async function main(words: readonly string[]): Promise<boolean> {
-  const args = words.filter((word) => word !== '--keep-going');
-  const keepsGoing = args.length < words.length;
+  const args = words.filter((word) => word !== '--keep-going' && word !== '--verbose');
+  const keepsGoing = words.includes('--keep-going');
   const seed = takeSeed(args);
   process.env['SKEIN_TEST_SEED'] = seed;
   const isCi = args.includes('--ci');
@@ -296,12 +310,20 @@ async function main(words: readonly string[]): Promise<boolean> {
   );
   // npm runs scripts in the repository's root, and INIT_CWD is where the user typed the command.
   const plan = planOf(named, files, process.env['INIT_CWD'] ?? process.cwd());
+  const total = plan.flatMap((step) => step.files).length;
+  const printProgress = (): void =>
+    print(`after ${Math.round(performance.now() / 1000)} s: ${results.progress.text(total)}\n`);
+  using _ = setInterval(printProgress, isQuick ? PROGRESS_MS.quick : PROGRESS_MS.other).unref();
   const problem = await withTemporarySocketMounts(() =>
     runPlan(plan, { keepsGoing, isQuick, isCi }),
   );
   const passed = results.hasSkips ? 'PASSED, with the skips above' : 'PASSED';
-  const lines = [
+  const times = [
     ...section("Stages (elapsed time, and the whole machine's CPU and idle time):", stageTimes),
+    ...results.slowest(),
+  ];
+  const lines = [
+    ...(isQuick && !isVerbose ? [] : times),
     ...results.summary(),
     ...section(`Failed by chance on this commit (see ${HISTORY}):`, failuresByChance()),
     ...section('Not run (use "npm test -- --all"):', isQuick ? leftOut(files) : []),

@@ -2,6 +2,7 @@
 import { relative } from 'node:path';
 import type { TestEvent } from 'node:test/reporters';
 import { inspect } from 'node:util';
+import { Progress } from './progress.ts';
 import { isSharedScript } from './shared-processes.ts';
 import { ROOT } from './stages.ts';
 
@@ -45,6 +46,7 @@ export function failureNotice({ type, data }: TestEvent): string | undefined {
 export const seconds = (ms: number): string => `${(ms / 1000).toFixed(1)} s`;
 
 export class Results {
+  readonly progress = new Progress();
   /** Tests and suites, by the reason for which they were skipped. */
   readonly #skipped = new Map<string, string[]>();
   readonly #failedFiles = new Set<string>();
@@ -56,7 +58,9 @@ export class Results {
   }
 
   /** Records an event of Node's test runner, and returns whether it is a failure. */
-  add({ type, data }: TestEvent): boolean {
+  add(event: TestEvent): boolean {
+    this.progress.add(event);
+    const { type, data } = event;
     if (type === 'test:summary' && data.file !== undefined && !isSharedScript(data.file)) {
       this.#durations.push({ file: relative(ROOT, data.file), ms: data.duration_ms });
     }
@@ -78,14 +82,18 @@ export class Results {
     return true;
   }
 
-  /** The lines to print at the end of a run. */
-  summary(): string[] {
+  /** The section of the slowest files. */
+  slowest(): string[] {
     const slowest = this.#durations
       .toSorted((a, b) => b.ms - a.ms)
       .slice(0, SLOWEST)
       .map(({ file, ms }) => `${seconds(ms).padStart(8)}  ${file}`);
+    return section('Slowest files:', slowest.length > 1 ? slowest : []);
+  }
+
+  /** The sections of skips and failures. */
+  summary(): string[] {
     return [
-      ...section('Slowest files:', slowest.length > 1 ? slowest : []),
       ...[...this.#skipped].flatMap(([reason, tests]) => section(`Skipped (${reason}):`, tests)),
       ...section('First errors:', this.#failures.slice(0, FAILURES_SHOWN).flat()),
       ...section('Failed:', [...this.#failedFiles]),

@@ -2,6 +2,7 @@
 import { enableCompileCache } from 'node:module';
 import { run } from 'node:test';
 import { spec, type TestEvent } from 'node:test/reporters';
+import { onlyFailedFiles } from './failed-files.ts';
 import { recordInHistory } from './history.ts';
 import { failureNotice, type Results } from './results.ts';
 import { ROOT } from './stages.ts';
@@ -29,20 +30,22 @@ export type RunOptions = {
   readonly isRandom?: boolean;
   /** Uses only the CPU time that other tests leave. */
   readonly isBackground?: boolean;
+  /** Reports every test, and not only the files that fail. */
+  readonly isVerbose?: boolean;
   readonly env?: NodeJS.ProcessEnv;
 };
 
 /** Starts the files in the given order, and resolves with whether all passed. */
 export async function runFiles(
   files: readonly string[],
-  { concurrency, isRandom = false, isBackground = false, env = {} }: RunOptions,
+  { concurrency, isRandom = false, isBackground = false, isVerbose = false, env = {} }: RunOptions,
   results: Results,
   write: (text: string) => void,
 ): Promise<boolean> {
   if (files.length === 0) return true;
   let hasPassed = true;
   const wholeEnv = { ...process.env, ...TEST_ENV, ...env };
-  const report = run({
+  const events = run({
     files,
     cwd: ROOT,
     concurrency,
@@ -54,16 +57,15 @@ export async function runFiles(
       ...(isBackground ? ['--import', LOWEST_PRIORITY] : []),
     ],
     env: wholeEnv,
-  })
-    .map((event: TestEvent) => {
-      if (results.add(event)) hasPassed = false;
-      recordInHistory(event, wholeEnv);
-      // Not through `write`: the report waits for earlier files, and that of a background run for its end.
-      const notice = failureNotice(event);
-      if (notice !== undefined) process.stdout.write(notice);
-      return event;
-    })
-    .compose(new spec());
+  }).map((event: TestEvent) => {
+    if (results.add(event)) hasPassed = false;
+    recordInHistory(event, wholeEnv);
+    // Not through `write`: the report waits for earlier files, and that of a background run for its end.
+    const notice = failureNotice(event);
+    if (notice !== undefined) process.stdout.write(notice);
+    return event;
+  });
+  const report = (isVerbose ? events : events.compose(onlyFailedFiles)).compose(new spec());
   for await (const text of report) write(String(text));
   return hasPassed;
 }

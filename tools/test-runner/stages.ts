@@ -106,6 +106,6 @@ function filesAt(word: string, files: readonly string[], cwd: string): readonly 
   if (found.length > 0) return found;
   throw new UsageError(
     `cannot run "${word}": it is not a stage, a test file or a folder with tests.\n` +
-      `Usage: npm test -- [--keep-going] [--seed N|random] [--all | --ci] [--changed] [STAGE... | PATH...]\nStages: ${STAGES.join(', ')}, long, client`,
+      `Usage: npm test -- [--keep-going] [--verbose] [--seed N|random] [--all | --ci] [--changed] [STAGE... | PATH...]\nStages: ${STAGES.join(', ')}, long, client`,
   );
 }
