@@ -368,3 +368,20 @@ test('[PL83] a successor is placed as if its predecessor had stopped, which coun
   assert.deepEqual(cluster.spread(other), { b: 1 });
   assert.deepEqual(cluster.errors, []);
 });
+
+test('[PL83] a successor counts in the spread, although its predecessor was restarted after it', async () => {
+  await using cluster = new PlacementCluster();
+  await cluster.lead();
+  for (const id of ['a', 'b']) await cluster.node(id);
+  const service = await cluster.service({});
+  const specVersion = cluster.store.view((view) => view.services.get(service)?.specVersion);
+  await cluster.service({}, service);
+  const successor = await cluster.tasks(service, 1, { nodeId: 'a' });
+  await cluster.assigned(successor);
+  const restarted = { nodeId: 'b', specVersion, desiredState: TaskState.READY };
+  await cluster.assigned(await cluster.tasks(service, 1, restarted));
+  const other = await cluster.tasks(await cluster.service({}), 1);
+  await cluster.assigned(other);
+  assert.deepEqual(cluster.spread(other), { b: 1 });
+  assert.deepEqual(cluster.errors, []);
+});
