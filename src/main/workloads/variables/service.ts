@@ -1,6 +1,7 @@
 /** A manager's `Variables` service. */
 import type { Env } from '../../../shared/kit/env.ts';
 import { sizeText } from '../../../shared/kit/size-text.ts';
+import { stackNameProblem } from '../../../shared/model/stack-names.ts';
 import { timestampOf } from '../../../shared/model/time.ts';
 import { variableProblem, VARIABLES_BYTES_MAX } from '../../../shared/model/variables.ts';
 import { Code, RpcError } from '../../../shared/rpc/errors.ts';
@@ -26,6 +27,8 @@ async function set(context: VariablesContext, request: SetVariablesRequest): Pro
   const { store, env } = context;
   const { author, replaces } = request;
   const stack = required(request.stack, 'the stack');
+  const ofName = stackNameProblem(stack);
+  if (ofName !== undefined) throw invalidArgument(`cannot store variables: ${ofName}`);
   const refusal = (cause: string): string =>
     `cannot store the variables of stack ${stack}: ${cause}`;
   for (const { name, value } of request.variables) {

@@ -176,6 +176,16 @@ test('stored variables', async (t) => {
     await project.run('env:rm', ['--stack', 'shop', '--yes', 'ADDED']);
   });
 
+  await t.test('are not stored under a name that no stack can have', async () => {
+    const variables = [{ name: 'KEY', value: 'v' }];
+    for (const stack of ['two words', '../shop', '-shop', 'shop\n']) {
+      await assert.rejects(admin.variables.SetVariables({ stack, variables }), {
+        code: Code.INVALID_ARGUMENT,
+        message: /is not a valid stack name/,
+      });
+    }
+  });
+
   await t.test("[ENV16] they count in a deployer's quota", async () => {
     const store = leader.manager?.store ?? assert.fail();
     // The smallest manager decides, so the quota is 100 kB.
