@@ -10,6 +10,8 @@ import { readCompose, withFiles } from '../../../shared/stack/testing/compose.ts
 import { containerOf } from '../../../shared/spec/edit.ts';
 import { withCluster } from '../connection.ts';
 import { withImages } from '../up/images.ts';
+import { Code, RpcError } from '../../../shared/rpc/errors.ts';
+import { withDigests } from './image-digests.ts';
 import { lookUp } from './registry-lookup.ts';
 
 const [FIRST, SECOND] = [`sha256:${'1'.repeat(64)}`, `sha256:${'2'.repeat(64)}`];
@@ -18,6 +20,7 @@ const PLATFORMS = [
   { architecture: 'amd64', os: 'linux' },
 ];
 
+const denied = () => Promise.reject(new RpcError(Code.PERMISSION_DENIED, 'denied'));
 const imageOf = (name: string): string => containerOf(specOf(name)).image;
 const create = (name: string, ...words: string[]) =>
   run('service:create', ['-d', '--name', name, ...words]);
@@ -186,6 +189,21 @@ describe('image digests', () => {
       [`private.test/a:latest@${FIRST}`, true, undefined],
       ['built:latest', false, 'missing'],
     ]);
+  });
+
+  test("[MNG106] a caller that may not list the cluster's logins asks its own engine", async () => {
+    const { services } = readCompose(['services: { a: { image: nginx } }'], withFiles({}));
+    const pinned = await withCluster(socket.path, ({ control, registries }) =>
+      withDigests(control, services, {
+        which: 'always',
+        registries: { ...registries, ListRegistryLogins: denied, ResolveImage: denied },
+        warn: (warning) => assert.fail(warning),
+      }),
+    );
+    assert.deepEqual(
+      pinned.map((spec) => containerOf(spec).image),
+      [`nginx:latest@${FIRST}`],
+    );
   });
 
   test('a registry that hangs does not block a command', async () => {

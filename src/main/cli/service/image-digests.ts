@@ -22,7 +22,8 @@ import { Logins } from './registry-auth.ts';
 import type { Manifest } from './registry-lookup.ts';
 import { DOCKER_HUB, registryOfImage } from '../../../shared/model/images/registries.ts';
 import { IMAGE_STORE } from '../../../shared/model/images/stored-images.ts';
-import { Code, unless } from '../../../shared/rpc/errors.ts';
+import { ifOffered } from '../../../shared/client/consequences/check.ts';
+import { Code, hasCode, unless } from '../../../shared/rpc/errors.ts';
 import { hasDockerNode, hasOnlyProcesses } from '../../../shared/client/runnable.ts';
 
 export const resolveImageFlag = Flags.option({
@@ -115,7 +116,7 @@ class Resolver {
   readonly #manifests = new Map<string, Promise<Manifest | string>>();
   readonly #warnings = new Set<string>();
   #engine: Promise<Engine | undefined> | undefined;
-  /** The registries for which the cluster has a login; undefined if the manager cannot resolve tags. */
+  /** The registries for which the cluster has a login; undefined if the manager cannot resolve tags for this caller. */
   #clusterLogins: Promise<readonly string[] | undefined> | undefined;
 
   constructor(control: Control, options: ResolveOptions) {
@@ -131,7 +132,16 @@ class Resolver {
     const { registries, which } = this.#options;
     const isStored = registryOfImage(imageOf(spec)) === IMAGE_STORE.domain;
     if (isStored && registries !== undefined && (which !== 'changed' || pin === undefined)) {
-      return pinStored(registries, spec);
+      try {
+        return await pinStored(registries, spec);
+      } catch (error) {
+        // A deployer, who may list the logins, is refused the image. A viewer may resolve none.
+        if (!hasCode(error, Code.PERMISSION_DENIED) || (await this.#listClusterLogins()))
+          throw error;
+        const text = `the digest of image ${tagOf(spec)} was not compared, because this token may not deploy`;
+        this.#options.warn(`Warning: ${text}\n`);
+        return pin === undefined ? spec : likePin(spec, pin);
+      }
     }
     if (!this.#isWanted(candidate)) {
       return this.#options.which === 'changed' && pin !== undefined ? likePin(spec, pin) : spec;
@@ -183,7 +193,7 @@ class Resolver {
 
   async #listClusterLogins(): Promise<readonly string[] | undefined> {
     const listing = this.#options.registries?.ListRegistryLogins({});
-    const list = listing && (await unless(Code.UNIMPLEMENTED, listing));
+    const list = listing && (await ifOffered(listing));
     return list?.logins.map(({ host }) => host);
   }
 

@@ -74,6 +74,9 @@ function authorise(token: ApiToken, path: string, rule: StackRule | undefined): 
     );
   const method = METHODS.get(path);
   if (method?.access === undefined) throw denied('the call is not available to tokens');
+  // The role admin would not help a token with a stack.
+  if (token.stack !== '' && rule === undefined && DEPLOYER_RULES.has(path))
+    throw denied('it needs the role deployer, or admin without --stack');
   if (!grants(token, method.access)) throw denied(`it needs ${NEEDS[method.access]}`);
   if (token.stack !== '' && rule === undefined) {
     throw denied(`the call cannot be limited to stack ${token.stack}; use a token without --stack`);

@@ -203,6 +203,7 @@ export const STACK_RULES: ReadonlyMap<string, StackRule> = new Map([
       response: (room, scope) => ({
         ...room,
         expiring: room.expiring.filter(({ stack }) => stack === scope.stack),
+        othersExpire: room.expiring.some(({ stack }) => stack !== scope.stack),
       }),
     }),
   ),

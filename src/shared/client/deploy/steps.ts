@@ -191,6 +191,14 @@ export type Plan = {
   readonly dangers?: readonly Pick<Consequence, 'code' | 'service' | 'text'>[];
 };
 
+/** What a step does, for `cannot ...`. */
+export function stepText(step: Step): string {
+  if (step.op === 'set-volume-mode') return `set the mode of volume ${step.name}`;
+  if (step.op === 'set-volume-settings') return `set the copies and backups of volume ${step.name}`;
+  const verb = step.op === 'create' || step.op === 'remove' ? step.op : 'update';
+  return `${verb} ${step.kind} ${step.name}`;
+}
+
 export const encodeSpec = <T>(codec: Codec<T>, spec: T): EncodedSpec =>
   Buffer.from(codec.encode(spec)).toString('base64');
 

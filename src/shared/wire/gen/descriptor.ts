@@ -3302,6 +3302,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['refusal', 'refusal', 1, 'string', 'optional'],
     ['expiring', 'expiring', 2, 'skein.v1.ExpiringRelease', 'repeated'],
     ['budget_bytes', 'budgetBytes', 3, 'uint64', 'optional'],
+    ['others_expire', 'othersExpire', 4, 'bool', 'optional'],
   ],
   'skein.v1.CarryRequest': [['message', 'message', 1, 'raftpb.Message', 'optional']],
   'skein.v1.CarryResponse': [],
@@ -3675,6 +3676,8 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
   'skein.v1.GetSpecApprovalRequest': [
     ['spec', 'spec', 1, 'docker.swarmkit.v1.ServiceSpec', 'optional'],
     ['is_later', 'isLater', 2, 'bool', 'optional'],
+    ['call', 'call', 3, 'string', 'optional'],
+    ['request', 'request', 4, 'bytes', 'optional'],
   ],
   'skein.v1.GetSpecApprovalResponse': [
     ['is_restricted', 'isRestricted', 1, 'bool', 'optional'],

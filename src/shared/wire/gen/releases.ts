@@ -2609,9 +2609,10 @@ export type Room = {
   readonly refusal: string;
   readonly expiring: readonly ExpiringRelease[];
   readonly budgetBytes: number;
+  readonly othersExpire: boolean;
 };
 
-const KNOWN_Room: ReadonlySet<number> = new Set([1, 2, 3]);
+const KNOWN_Room: ReadonlySet<number> = new Set([1, 2, 3, 4]);
 export const Room: Codec<Room> = {
   name: 'skein.v1.Room',
   create(init: Init<Room> = {}): Room {
@@ -2619,12 +2620,17 @@ export const Room: Codec<Room> = {
       refusal: init.refusal ?? '',
       expiring: (init.expiring ?? []).map((v) => ExpiringRelease.create(v)),
       budgetBytes: init.budgetBytes ?? 0,
+      othersExpire: init.othersExpire ?? false,
     };
   },
   encode: (message) => encodeWith(Room.write, message),
   decode: (bytes) => decodeWith('skein.v1.Room', Room.read, bytes),
   write(w: Writer, m: Room): void {
     let mark = 0;
+    if (m.othersExpire !== false) {
+      w.bool(m.othersExpire);
+      w.varint(32);
+    }
     if (m.budgetBytes !== 0) {
       w.varint(m.budgetBytes);
       w.varint(24);
@@ -2645,6 +2651,7 @@ export const Room: Codec<Room> = {
     let _refusal: string = '';
     const _expiring: ExpiringRelease[] = [];
     let _budgetBytes: number = 0;
+    let _othersExpire: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -2658,6 +2665,9 @@ export const Room: Codec<Room> = {
         case 24:
           _budgetBytes = r.varint();
           break;
+        case 32:
+          _othersExpire = r.bool();
+          break;
         default:
           r.skip(tag, KNOWN_Room);
       }
@@ -2666,6 +2676,7 @@ export const Room: Codec<Room> = {
       refusal: _refusal,
       expiring: _expiring,
       budgetBytes: _budgetBytes,
+      othersExpire: _othersExpire,
     };
   },
 };

@@ -607,15 +607,19 @@ export const IdentifyResponse: Codec<IdentifyResponse> = {
 export type GetSpecApprovalRequest = {
   readonly spec: ServiceSpec | undefined;
   readonly isLater: boolean;
+  readonly call: string;
+  readonly request: Uint8Array;
 };
 
-const KNOWN_GetSpecApprovalRequest: ReadonlySet<number> = new Set([1, 2]);
+const KNOWN_GetSpecApprovalRequest: ReadonlySet<number> = new Set([1, 2, 3, 4]);
 export const GetSpecApprovalRequest: Codec<GetSpecApprovalRequest> = {
   name: 'skein.v1.GetSpecApprovalRequest',
   create(init: Init<GetSpecApprovalRequest> = {}): GetSpecApprovalRequest {
     return {
       spec: init.spec === undefined ? undefined : ServiceSpec.create(init.spec),
       isLater: init.isLater ?? false,
+      call: init.call ?? '',
+      request: init.request ?? EMPTY_BYTES,
     };
   },
   encode: (message) => encodeWith(GetSpecApprovalRequest.write, message),
@@ -623,6 +627,14 @@ export const GetSpecApprovalRequest: Codec<GetSpecApprovalRequest> = {
     decodeWith('skein.v1.GetSpecApprovalRequest', GetSpecApprovalRequest.read, bytes),
   write(w: Writer, m: GetSpecApprovalRequest): void {
     let mark = 0;
+    if (m.request.length > 0) {
+      w.bytes(m.request);
+      w.varint(34);
+    }
+    if (m.call !== '') {
+      w.string(m.call);
+      w.varint(26);
+    }
     if (m.isLater !== false) {
       w.bool(m.isLater);
       w.varint(16);
@@ -638,6 +650,8 @@ export const GetSpecApprovalRequest: Codec<GetSpecApprovalRequest> = {
     let inner = 0;
     let _spec: ServiceSpec | undefined;
     let _isLater: boolean = false;
+    let _call: string = '';
+    let _request: Uint8Array = EMPTY_BYTES;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -648,6 +662,12 @@ export const GetSpecApprovalRequest: Codec<GetSpecApprovalRequest> = {
         case 16:
           _isLater = r.bool();
           break;
+        case 26:
+          _call = r.string();
+          break;
+        case 34:
+          _request = r.bytes();
+          break;
         default:
           r.skip(tag, KNOWN_GetSpecApprovalRequest);
       }
@@ -655,6 +675,8 @@ export const GetSpecApprovalRequest: Codec<GetSpecApprovalRequest> = {
     return {
       spec: _spec,
       isLater: _isLater,
+      call: _call,
+      request: _request,
     };
   },
 };

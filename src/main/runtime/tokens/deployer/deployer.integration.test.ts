@@ -533,6 +533,16 @@ test('a deployer', async (t) => {
     using blog = connect(await open('blog'));
     assert.notDeepEqual((await admin.releases.GetRoom(request)).expiring, []);
     assert.deepEqual((await blog.releases.GetRoom(request)).expiring, []);
+    assert.equal((await blog.releases.GetRoom(request)).othersExpire, true);
+    assert.equal((await blog.releases.GetRoom({ ...request, addedBytes: 0 })).othersExpire, false);
+
+    const own = 'volumes: { dir-conf: { labels: [com.skein.directory=0:0:755] } }';
+    await deploy(root, service('volumes: [dir-conf:/conf]', own, 'files'), 'blog');
+    writeFileSync(join(directory.path, 'conf/a'), randomBytes(30_000));
+    const text = service('volumes: [./conf:/conf]', '', 'files');
+    const planned = await deploy(await open('blog'), text, 'blog', '--dry-run');
+    assert.match(planned, /old releases of other stacks expire early/);
+    assert.doesNotMatch(planned, /shop/);
 
     const labels = { 'com.docker.stack.namespace': 'blog' };
     const create = (name: string, more = {}) =>

@@ -8,6 +8,7 @@ import {
   specReferences,
 } from '../../../../shared/model/services/spec-references.ts';
 import { found, invalidArgument, required } from '../../../../shared/rpc/refusals.ts';
+import type { Method } from '../../../../shared/rpc/service.ts';
 import { withContainer } from '../../../../shared/spec/edit.ts';
 import { imageComponent } from '../../../../shared/spec/image-names.ts';
 import {
@@ -18,6 +19,7 @@ import type { Config, Network, Secret, Service } from '../../../../shared/wire/g
 import { RegistryLogin } from '../../../../shared/wire/gen/registries.ts';
 import { SERVICES } from '../../../../shared/wire/gen/services.ts';
 import type { ServiceSpec } from '../../../../shared/wire/gen/specs.ts';
+import { decode, toBuffer } from '../../../cluster/rpc/calls.ts';
 import { settingsOf, volumeNamed } from '../../../workloads/volumes/stored.ts';
 import { withOwnership } from '../cli-rules.ts';
 import { ownService, rule, type StackRule, type StackScope, visible } from '../stack-scope.ts';
@@ -120,6 +122,24 @@ function checkVolume(
 
 const { Control, ImageBlobs, Images, Operator, Registries, Tokens, Volumes } = SERVICES;
 
+/** The calls of a plan's steps, other than those for services, that a rule may refuse. */
+const PLANNED_CALLS: readonly Method[] = [
+  Control.CreateNetwork,
+  Control.CreateSecret,
+  Control.UpdateSecret,
+  Control.CreateConfig,
+  Control.UpdateConfig,
+  Volumes.SetMode,
+  Volumes.SetSettings,
+];
+
+/** Applies the call's own rule, so that a plan and its deploy cannot disagree. */
+function checkPlannedCall(path: string, request: Uint8Array, scope: StackScope): void {
+  const method = PLANNED_CALLS.find((each) => each.path === path);
+  if (method !== undefined)
+    DEPLOYER_RULES.get(path)?.request?.(decode(method, toBuffer(request)), scope);
+}
+
 export const DEPLOYER_RULES: ReadonlyMap<string, StackRule> = new Map([
   rule(SERVICES.Consequences.ListSentArchives, {
     request: ({ stack }, scope) => ({ stack: scope.only(stack) }),
@@ -136,8 +156,9 @@ export const DEPLOYER_RULES: ReadonlyMap<string, StackRule> = new Map([
   ),
   rule(Control.RemoveService, ownService),
   rule(Tokens.GetSpecApproval, {
-    request: ({ spec, isLater }, scope) =>
+    request: ({ spec, isLater, call, request }, scope) =>
       withOwnership(scope, (own) => {
+        if (call !== '') checkPlannedCall(call, request, scope);
         const stored = own.services.find(
           (each) => each.spec.annotations.name === spec?.annotations.name,
         );

@@ -20,6 +20,7 @@ import {
   type Plan,
   type PlannedService,
   type Step,
+  stepText,
 } from '../steps.ts';
 import { DIGEST_LABEL, digestOf } from '../versions.ts';
 import { unchecked } from '../../service-writes.ts';
@@ -94,14 +95,10 @@ export async function removeKeptNetworks(
 
 function stepError(error: unknown, step: Step, progress: string): unknown {
   if (!(error instanceof RpcError || error instanceof ClientError)) return error;
-  const what =
-    step.op === 'set-volume-mode' || step.op === 'set-volume-settings'
-      ? `set the ${step.op === 'set-volume-mode' ? 'mode' : 'copies and backups'} of volume`
-      : `${step.op === 'create' || step.op === 'remove' ? step.op : 'update'} ${step.kind}`;
   return new ClientError(
     hasCode(error, Code.UNAVAILABLE) ? 'unavailable' : 'failed',
     [
-      `cannot ${what} ${step.name}: ${error.message}`,
+      `cannot ${stepText(step)}: ${error.message}`,
       `${progress} steps were completed; deploy again to apply the rest`,
     ],
     { cause: error },

@@ -22,6 +22,15 @@ export async function hidesValues(
   return role === 'viewer' || role === 'operator';
 }
 
+/** An admin with a stack changes services only as an operator does. */
+export async function cannotDeploy({ tokens }: Cluster): Promise<boolean> {
+  const { role, stack } = (await ifOffered(tokens.Identify({})))?.token ?? {};
+  return role === 'viewer' || role === 'operator' || (role === 'admin' && stack !== '');
+}
+
+export const notComparedWarning = (what: string, names: Iterable<string>): string =>
+  `${what} were not compared, because this token may not deploy: ${[...names].join(', ')}`;
+
 /** Gives each variable that the stored spec has too the form that the caller sees there. */
 export function withHiddenValues(spec: ServiceSpec, stored: ServiceSpec | undefined): ServiceSpec {
   if (stored === undefined) return spec;

@@ -10,7 +10,16 @@ import { Driver } from '../../../wire/gen/types.ts';
 import { byLowerName, type Draft, nameOf, type Stored } from '../draft.ts';
 import { currentVersions, lastWritten, serverReferences } from '../external-versions.ts';
 import { encodeSpec, type PayloadKind, type Step } from '../steps.ts';
-import { fileName, holds, NAME_LABEL, relabelled, versionName } from '../versions.ts';
+import { notComparedWarning } from './hidden-values.ts';
+import {
+  DIGEST_LABEL,
+  fileName,
+  holds,
+  NAME_LABEL,
+  relabelled,
+  SENT_LABEL,
+  versionName,
+} from '../versions.ts';
 import { usersInSecret } from '../../../model/routes/htpasswd.ts';
 import { routeSecretNames } from '../../../model/routes/route-access.ts';
 
@@ -18,19 +27,28 @@ import { routeSecretNames } from '../../../model/routes/route-access.ts';
 export type Versions = ReadonlyMap<string, Stored>;
 
 export function planSecrets(draft: Draft): Versions {
-  const { secrets, matchingSecrets } = draft.current;
+  const { secrets, matchingSecrets, onlyReads, services } = draft.current;
   const matching = new Set(matchingSecrets);
   const payloads = new Payloads(draft, secrets);
   const withDriver: Step[] = [];
+  const uncompared: string[] = [];
   const passwordFiles = new Set(draft.desired.services.flatMap(routeSecretNames));
   for (const desired of draft.desired.secrets) {
     const { data, driver } = desired;
     const subject = { kind: 'secret', name: desired.name } as const;
     const users = passwordFiles.has(desired.name) && usersInSecret(desired.name, { data, driver });
     if (typeof users === 'string') draft.refuse('invalid', subject, users);
+    const assumed = onlyReads
+      ? currentVersions('secret', desired.name, draft.owned(secrets), services).filter(
+          ({ spec }) => !Object.hasOwn(spec.annotations.labels, DIGEST_LABEL),
+        )
+      : [];
+    if (assumed.length > 0 && driver === undefined && !(SENT_LABEL in desired.labels))
+      uncompared.push(desired.name);
     const same = payloads.find(
       desired,
       ({ id, spec }) =>
+        assumed.some((each) => each.id === id) ||
         driver !== undefined ||
         id === desired.storedId ||
         matching.has(id) ||
@@ -49,6 +67,8 @@ export function planSecrets(draft: Draft): Versions {
     payloads.keep(subject, same, spec);
     if (stored !== undefined) payloads.relabel(subject, same, encodeSpec(SecretSpec, stored));
   }
+  if (uncompared.length > 0)
+    draft.warnings.push(notComparedWarning('the contents of these secrets', uncompared));
   // Only the leader knows whether it has a plugin. If it refuses one, little or nothing has changed yet.
   for (const step of withDriver.toReversed()) draft.steps.unshift(step);
   return payloads.chosen;

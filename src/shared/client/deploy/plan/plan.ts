@@ -42,6 +42,8 @@ export type PlanOptions = {
   readonly showValues?: boolean;
   /** Any failure will return the whole stack to its last successful release. */
   readonly atomic?: boolean;
+  /** The plan is only shown, so it may leave out what the caller cannot compare. */
+  readonly isDryRun?: boolean;
 };
 
 type Drafted = ServicesPlan & {
@@ -146,7 +148,7 @@ export async function planDeploy(
   desired: DesiredStack,
   options?: PlanOptions,
 ): Promise<Plan> {
-  const drafted = draftOf(desired, await readState(cluster, desired), options);
+  const drafted = draftOf(desired, await readState(cluster, desired, options?.isDryRun), options);
   const { change, current } = drafted.draft;
   const isEmpty = change.specs.length + change.actions.length === 0;
   const checked = isEmpty ? [] : await checkChange(cluster, change);

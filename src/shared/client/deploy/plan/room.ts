@@ -32,14 +32,17 @@ export async function planRoom(
   if (room === undefined) return;
   if (room.refusal !== '')
     draft.refusals.push({ code: 'conflict', kind: 'secret', name: '', text: room.refusal });
+  const warn = (what: string): void =>
+    void draft.warnings.push(
+      `${what} early, because the managers hold at most ${sizeText(room.budgetBytes)} ` +
+        'of sent files. To keep more releases for rollbacks, build the files into the image',
+    );
   for (const [stack, expiring] of Map.groupBy(room.expiring, (each) => each.stack)) {
     const numbers = expiring.map(({ number }) => number).join(', ');
     const [noun, verb] = expiring.length === 1 ? ['release', 'expires'] : ['releases', 'expire'];
-    draft.warnings.push(
-      `${noun} ${numbers} of stack ${stack} ${verb} early, because the managers hold at most ${sizeText(room.budgetBytes)} ` +
-        'of sent files. To keep more releases for rollbacks, build the files into the image',
-    );
+    warn(`${noun} ${numbers} of stack ${stack} ${verb}`);
   }
+  if (room.othersExpire) warn('old releases of other stacks expire');
 }
 
 /** @throws ClientError `refused` if another deploy has taken the room since the plan was made */

@@ -9,6 +9,8 @@ import { localVolumesOf, modeName, SETTINGS_PARTS } from '../../../model/data/vo
 import { settingsTexts } from '../../../spec/volume-settings.ts';
 import { VolumeMode, VolumeSettings } from '../../../wire/gen/volume_records.ts';
 import { type Draft, isPlaceholder, nameOf } from '../draft.ts';
+import { namesWithSettings } from '../volume-owners.ts';
+import { notComparedWarning } from './hidden-values.ts';
 import { checkVolumeOwners } from './volume-clashes.ts';
 import { unfenceableText, whyUnfenceable } from '../../../model/data/unfenceable.ts';
 import type { VolumeProtection } from '../../../stack/volume-settings.ts';
@@ -172,8 +174,14 @@ function warnIfIgnored({ current, warnings }: Draft, name: string, owner: string
 
 export function planVolumes(draft: Draft): void {
   const otherOwners = checkVolumeOwners(draft);
-  const { volumes, volumeProtections = [] } = draft.desired;
-  for (const name of new Set([...volumes, ...volumeProtections].map((each) => each.name))) {
+  const names = new Set(namesWithSettings(draft.desired));
+  if (draft.current.onlyReads && names.size > 0) {
+    draft.warnings.push(
+      notComparedWarning('the modes, copies and backups of these volumes', names),
+    );
+    return;
+  }
+  for (const name of names) {
     const owner = otherOwners.get(name);
     if (owner !== undefined) {
       warnIfIgnored(draft, name, owner);
