@@ -128,6 +128,18 @@ test('[AL15] an address outside the range may be asked for; so may one in each f
   assert.equal(world.holdings(), before);
 });
 
+test('[AL15] an address outside the range is freed when its task ends', () => {
+  const world = new World();
+  const network = world.network({ subnet: '10.5.0.0/24', range: '10.5.0.8/30' });
+  const [one, two] = world.request(2, { networks: [network], wanted: ['10.5.0.77'] });
+  world.turn();
+  assert.equal(lastByte(world, one), 77);
+  assert.equal(world.addressesOf(two ?? 0), undefined);
+  world.end(one ?? 0);
+  world.turn();
+  assert.deepEqual(world.addressesOf(two ?? 0), ['10.5.0.77/24']);
+});
+
 test('[AL16] [AL18] a full /28 says so on each waiting task, and 10,000 tasks leak nothing', () => {
   const world = new World();
   const network = world.network({ name: 'web', subnet: '10.5.0.0/28' });

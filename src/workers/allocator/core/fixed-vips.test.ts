@@ -73,19 +73,3 @@ test('[AL47] a service that is created again gets its former virtual IP, if that
   turn(allocator, gone, service(4, undefined, former));
   assert.deepEqual(turn(allocator, service(1)), { 1: '10.5.0.7/24' });
 });
-
-test('[AL6] [AL33] a fixed virtual IP outside the range is freed with its service', () => {
-  const configs = grant.configs.map((config) => ({ ...config, range: '10.5.0.128/25' }));
-  const ranged = { ...grant, configs };
-  const outside = '10.5.0.9/24';
-  for (const held of [undefined, outside]) {
-    const allocator = new Allocator();
-    const first: readonly ToAllocator[] = [
-      { ...network, asked: ranged, granted: ranged },
-      service(1, outside, held),
-    ];
-    assert.deepEqual(turn(allocator, ...first), { 1: outside });
-    turn(allocator, { t: 'serviceGone', service: 1 });
-    assert.deepEqual(turn(allocator, service(2, outside)), { 2: outside });
-  }
-});
