@@ -11,7 +11,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { testCluster } from '../../src/main/cluster/ca/testing/identities.ts';
 import { Role } from '../../src/main/cluster/rpc/authorise.ts';
 import { Daemon } from '../support/daemon.ts';
-import { DockerEngine } from '../support/dockerd.ts';
+import { DockerEngine, whyNoEngine } from '../support/dockerd.ts';
 import { HttpsClient, type Site } from '../support/https-client.ts';
 import { imagesDirectory, whyNoImages } from '../support/images.ts';
 import { LabNetwork } from '../support/lab-network.ts';
@@ -40,7 +40,8 @@ const SERVER = `
 
 const missing = missingCommands('dockerd', 'docker', 'ip');
 const needs = process.getuid?.() === 0 ? missing : ['root', ...missing];
-const skip = needs.length > 0 ? `needs ${needs.join(', ')}` : (whyNoImages() ?? false);
+const skip =
+  needs.length > 0 ? `needs ${needs.join(', ')}` : (whyNoEngine() ?? whyNoImages() ?? false);
 
 describe("the README's file", { skip }, () => {
   const undo = new Undo();

@@ -18,7 +18,7 @@ import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import { TaskState } from '../../src/shared/wire/gen/types.ts';
 import { Daemon } from '../support/daemon.ts';
-import { DockerEngine } from '../support/dockerd.ts';
+import { DockerEngine, whyNoEngine } from '../support/dockerd.ts';
 import { imagesDirectory, whyNoImages } from '../support/images.ts';
 import { LabNetwork, type Namespace } from '../support/lab-network.ts';
 import { type Finished, missingCommands, run, tryRun } from '../support/run.ts';
@@ -31,7 +31,8 @@ const WAIT_MS = 120_000;
 
 const missing = missingCommands('dockerd', 'ip', 'nft', 'tmux');
 const needs = process.getuid?.() === 0 ? missing : ['root', ...missing];
-const skip = needs.length > 0 ? `needs ${needs.join(', ')}` : (whyNoImages() ?? false);
+const skip =
+  needs.length > 0 ? `needs ${needs.join(', ')}` : (whyNoEngine() ?? whyNoImages() ?? false);
 
 const inside = ({ prefix: [command = '', ...words] }: Namespace, script: string): string =>
   run(command, ...words, 'sh', '-ec', script);
