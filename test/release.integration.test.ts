@@ -150,6 +150,17 @@ test('a tag of another version is refused', async () => {
   assert.equal(code, 1);
 });
 
+test('with SKEIN_TEST_PINNED, the programs of Debian 11 and 14 are not found', async () => {
+  const script = `
+    import { DOCKER_28_DIRECTORY } from './src/workers/tasks/executors/docker/testing/engine-versions.ts';
+    import { PEBBLE_DIRECTORY } from './test/support/pebble.ts';
+    import { NEW_PROGRAMS, OLD_PROGRAMS } from './test/support/program-versions.ts';
+    console.log([DOCKER_28_DIRECTORY, PEBBLE_DIRECTORY, NEW_PROGRAMS.directory, OLD_PROGRAMS.directory].filter(fs.existsSync));`;
+  const node = ['SKEIN_TEST_PINNED=1', process.execPath];
+  const { stdout, stderr } = await tryRunIn(ROOT, 'env', ...node, '-e', script);
+  assert.equal(stdout + stderr, '[]\n');
+});
+
 const skip = !existsSync(ACTIONLINT_DIRECTORY) && 'needs actionlint';
 
 test('the workflow passes actionlint', { skip }, async () => {

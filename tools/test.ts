@@ -9,6 +9,7 @@ import { hash, randomInt } from 'node:crypto';
 import { existsSync, mkdtempDisposableSync, realpathSync } from 'node:fs';
 import { availableParallelism, tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { IS_PINNED } from '../src/workers/tasks/executors/docker/testing/engine-versions.ts';
 import { changedPaths } from './test-runner/changed-paths.ts';
 import { changedArguments } from './test-runner/changed.ts';
 import { failuresByChance, HISTORY } from './test-runner/history.ts';
@@ -268,7 +269,7 @@ async function runPlan(plan: readonly Step[], mode: Mode): Promise<string | unde
   if (!hadSocket && existsSync(DEFAULT_SOCKET)) {
     return `a test left ${DEFAULT_SOCKET} behind; start every node with --listen-control-api`;
   }
-  const forbidsSkips = !['', '0', 'false'].includes(process.env['CI'] ?? '');
+  const forbidsSkips = !IS_PINNED && !['', '0', 'false'].includes(process.env['CI'] ?? '');
   return forbidsSkips && results.hasSkips
     ? 'tests were skipped, which CI does not allow'
     : undefined;

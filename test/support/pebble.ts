@@ -11,14 +11,14 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { TEST_CACHE } from '../../src/workers/tasks/executors/docker/testing/engine-versions.ts';
+import { UNPINNED_CACHE } from '../../src/workers/tasks/executors/docker/testing/engine-versions.ts';
 import { freePort, TIMEOUT_MS } from './cluster.ts';
 import { missingCommands, run, tryRun } from './run.ts';
 import type { Undo } from './undo.ts';
 import { until } from './until.ts';
 
 /** Debian 14's package, which has version 2.10 or later. */
-export const PEBBLE_DIRECTORY: string = join(TEST_CACHE, 'pebble');
+export const PEBBLE_DIRECTORY: string = join(UNPINNED_CACHE, 'pebble');
 const PEBBLE = join(PEBBLE_DIRECTORY, 'usr/bin/pebble');
 
 /** For the `skip` option of a test. */

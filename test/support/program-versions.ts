@@ -2,12 +2,16 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
-import { TEST_CACHE } from '../../src/workers/tasks/executors/docker/testing/engine-versions.ts';
+import {
+  NEXT_SUITE,
+  UNPINNED_CACHE,
+} from '../../src/workers/tasks/executors/docker/testing/engine-versions.ts';
 
 /** Debian 11 has restic 0.11, which is too old, and nft 0.9.8, which like 1.0.9 cannot read a socket. */
-export const SUITES = { old: 'bullseye', new: 'forky' } as const;
+export const SUITES = { old: 'bullseye', new: NEXT_SUITE } as const;
 
-export const suiteDirectory = (suite: string): string => join(TEST_CACHE, `restic_nft-${suite}`);
+export const suiteDirectory = (suite: string): string =>
+  join(UNPINNED_CACHE, `restic_nft-${suite}`);
 
 function versionOf(name: string, suite: string) {
   const directory = join(suiteDirectory(suite), 'bin');

@@ -6,6 +6,8 @@ import { LIBRARIES, PROGRAMS } from '../../src/main/cli/setup/system-packages.ts
 import {
   DOCKER_28_DIRECTORY,
   findDockerd,
+  IS_PINNED,
+  NEXT_SUITE,
   TEST_CACHE,
 } from '../../src/workers/tasks/executors/docker/testing/engine-versions.ts';
 import {
@@ -50,7 +52,6 @@ const PACKAGES = {
   attr: 'getfattr',
   'btrfs-progs': 'mkfs.btrfs',
   'busybox-static': 'busybox',
-  chromium: 'chromium',
   conntrack: 'conntrack',
   curl: 'curl',
   e2fsprogs: 'chattr',
@@ -75,6 +76,8 @@ const PACKAGES = {
   'wireguard-tools': 'wg',
   xfsprogs: 'mkfs.xfs',
   zsh: 'zsh',
+  // Even a stable release gets each new major version.
+  ...(!IS_PINNED && { chromium: 'chromium' }),
   ...(RUNS_LONG && { 'vde-switch': 'vde_switch', 'vde-wirefilter': 'wirefilter' }),
 } as const;
 
@@ -172,18 +175,14 @@ function installVms(): void {
   if (!existsSync(VM_IMAGE)) build(VM_IMAGE, 'vm-image.sh', ...NODE_PACKAGES);
 }
 
-/** The tests with a version of rsync are skipped on hosts that lack its source. */
+/** The tests with older versions of rsync are skipped on hosts without micromamba. */
 function installOldRsyncs(): void {
-  for (const { source, version, directory } of OLD_RSYNCS) {
-    if (existsSync(directory)) continue;
-    if (source === 'debian' ? !aptOffers('rsync', version) : !hasMicromamba()) continue;
-    process.stderr.write(`unpacking rsync ${version} in ${directory} ...\n`);
-    build(directory, 'rsync.sh', source, version);
+  for (const { version, directory } of OLD_RSYNCS) {
+    if (existsSync(directory) || !hasMicromamba()) continue;
+    process.stderr.write(`installing rsync ${version} in ${directory} ...\n`);
+    build(directory, 'rsync.sh', version);
   }
 }
-
-const aptOffers = (name: string, version: string): boolean =>
-  execFileSync('apt-cache', ['madison', name], { encoding: 'utf8' }).includes(` ${version}-`);
 
 function installQemu(): void {
   if (!WANTS_QEMU || existsSync(QEMU_DIRECTORY)) return;
@@ -238,7 +237,7 @@ export function installTestDependencies(): void {
   const packages = Object.entries(PACKAGES)
     .filter(([, program]) => !hasProgram(program))
     .map(([name]) => name);
-  const needsEngine = isDebian() && findDockerd('28') === undefined;
+  const needsEngine = !IS_PINNED && isDebian() && findDockerd('28') === undefined;
   const images = imagesDirectory();
   const needsImages = isDebian() && !existsSync(images);
   const needsSshd = !existsSync(SSHD_DIRECTORY);
@@ -254,7 +253,7 @@ export function installTestDependencies(): void {
     process.stderr.write(`installing Docker 28 in ${DOCKER_28_DIRECTORY} ...\n`);
     // Older keyrings lack the key that signs the next release.
     execute('apt-get', 'install', '-y', '-qq', 'debian-archive-keyring');
-    build(DOCKER_28_DIRECTORY, 'docker-28.sh');
+    build(DOCKER_28_DIRECTORY, 'docker-28.sh', DOCKER_28_DIRECTORY, NEXT_SUITE);
   }
   if (needsImages) {
     process.stderr.write(`building the test images in ${images} ...\n`);
@@ -275,12 +274,13 @@ export function installTestDependencies(): void {
   installProgram(ACTIONLINT_DIRECTORY, 'actionlint', ACTIONLINT_VERSION);
   installClientImages();
   installBackupPrograms();
-  installResticAndNft();
-  installServers();
   installVms();
   installOldRsyncs();
   installQemu();
   installCli(DEFAULT_CLI);
-  installNewer(PEBBLE_DIRECTORY, 'debian-packages.sh', 'forky', 'pebble');
   if (RUNS_LONG) installNewer(ARM64_DIRECTORY, 'qemu-arm64.sh');
+  if (IS_PINNED) return;
+  installResticAndNft();
+  installServers();
+  installNewer(PEBBLE_DIRECTORY, 'debian-packages.sh', NEXT_SUITE, 'pebble');
 }

@@ -5,8 +5,7 @@ set -euo pipefail
 
 target=$(realpath "${1:?usage: restic-and-nft.sh DIRECTORY SUITE}")
 mkdir "$target/root" "$target/bin"
-bash "$(dirname "$0")/debian-packages.sh" "$target/root" "$2" restic nftables libnftables1 libnftnl11 \
-  libc6 libedit2 libbsd0 libmd0 libtinfo6 libgmp10 libjansson4 libmnl0 libxtables12
+bash "$(dirname "$0")/debian-packages.sh" --with-libraries "$target/root" "$2" restic nftables
 cd "$target/root"
 loader=$(find . -path '*-linux-gnu/ld-linux*' -print -quit)
 triplet=$(basename "$(dirname "$loader")")

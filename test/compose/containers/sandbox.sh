@@ -32,7 +32,7 @@ printf '[safe]\nbareRepository = explicit\n' > etc/gitconfig
 touch etc/localtime etc/timezone
 
 cp /bin/busybox stand-in/root/
-ln -s "$(command -v runc)" stand-in/real-runc
+ln -s "$(PATH=$engine:$PATH; command -v runc)" stand-in/real-runc
 install "$here/runtime.sh" stand-in/bin/runc
 printf '#!/bin/sh\nexec %s "$@"\n' "$skein" > stand-in/bin/skein
 # A deploy through SSH sends the project's files. This one logs in to the same host.

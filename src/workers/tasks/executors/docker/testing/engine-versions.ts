@@ -8,14 +8,23 @@ export type EngineVersion = '28' | '20.10';
 /** Programs and images that are downloaded or built once for all checkouts on a host. */
 export const TEST_CACHE = '/var/cache/skein-tests';
 
-/** Docker 28 and its containerd, installed beside the system's own engine. */
-export const DOCKER_28_DIRECTORY = join(TEST_CACHE, 'docker-28');
+/** Debian 14, which is Debian's testing suite. No stable release has Docker 28 or Pebble 2.10. */
+export const NEXT_SUITE = 'forky';
+
+/** Set for a release, which must not depend on programs that can change or disappear without a commit. */
+export const IS_PINNED: boolean = process.env['SKEIN_TEST_PINNED'] === '1';
+
+/** Where such programs are. With `IS_PINNED` they are neither installed nor found, so their tests are skipped. */
+export const UNPINNED_CACHE: string = IS_PINNED ? join(TEST_CACHE, 'left-out') : TEST_CACHE;
+
+/** Docker 28 with its containerd, runc and libraries, installed beside the system's own engine. */
+export const DOCKER_28_DIRECTORY = join(UNPINNED_CACHE, `docker-${NEXT_SUITE}`);
 
 const SYSTEM_DIRECTORIES = ['/usr/sbin', '/usr/bin', '/usr/local/bin'];
 
 export type Dockerd = {
   readonly program: string;
-  /** The `PATH` on which it finds the matching containerd. */
+  /** The `PATH` on which it finds the matching containerd and runc. */
   readonly path: string;
 };
 
