@@ -186,7 +186,7 @@ describe('the npm package', { timeout: 1_500_000 }, () => {
   test('is installed from a git address too', async () => {
     const other = join(directory, 'other');
     await mkdir(other);
-    const skein = await install(other, `git+file://${source}`);
+    const skein = await install(other, `git+file://${source}`, '--allow-git=all');
     const address = await writeExample(other);
     try {
       const up = await tryRunIn(other, skein, 'up', 'hello.yaml', '--detach', '--executor=process');
