@@ -1,9 +1,11 @@
-# Publishes a release for a tag such as v0.3.0. See "Make a release" in docs/contributing/recipes.md.
+# Publishes a release for a tag such as v0.7.0. Started by hand, it is a dry run that publishes nothing.
+# See "Make a release" in CONTRIBUTING.md.
 name: Release
 
 on:
   push:
     tags: ['v*']
+  workflow_dispatch:
 
 permissions:
   contents: read
@@ -11,18 +13,39 @@ permissions:
 jobs:
   test:
     uses: ./.github/workflows/ci.yml
+    with:
+      pinned: true
+
+  # An advisory can appear at any time, so only the nightly run fails on one.
+  audit:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
+    continue-on-error: true
+    steps:
+      - uses: actions/checkout@v7.0.1
+        with:
+          persist-credentials: false
+      - run: npm audit
 
   build:
     runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    container:
+      image: node:22.20.0-bookworm
+      options: --init
     steps:
-      - uses: actions/checkout@v7
+      - uses: actions/checkout@v7.0.1
         with:
           fetch-depth: 0
           persist-credentials: false
-      - run: sudo apt-get update && sudo apt-get install -y binutils-aarch64-linux-gnu
-      - run: npm run release -- --tag "$GITHUB_REF_NAME"
+      - run: git config --system --add safe.directory '*'
+      - run: apt-get update && apt-get install -y binutils-aarch64-linux-gnu
+      # A dry run checks the tag that the version will get.
+      - run: npm run release -- --tag "${TAG:-v$(node -p 'require("./package.json").version')}"
+        env:
+          TAG: ${{ github.ref_type == 'tag' && github.ref_name || '' }}
       - run: SKEIN_PREFIX="$RUNNER_TEMP/skein" sh out/release/install.sh
-      - uses: actions/upload-artifact@v7
+      - uses: actions/upload-artifact@v7.0.1
         with:
           name: release
           path: out/release*
@@ -34,17 +57,18 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     container:
-      image: node:22-bookworm
+      image: node:22.20.0-bookworm
       options: --init
     steps:
-      - uses: actions/checkout@v7
+      - uses: actions/checkout@v7.0.1
         with:
           persist-credentials: false
-      - uses: actions/download-artifact@v8
+      - uses: actions/download-artifact@v8.0.1
         with:
           name: release
           path: out
-      - run: apt-get update && bash tools/install/qemu-arm64.sh /var/cache/skein-tests/qemu-arm64
+      - run: apt-get update && apt-get install -y debian-archive-keyring
+      - run: bash tools/install/qemu-arm64.sh /var/cache/skein-tests/qemu-arm64
       - run: dpkg-deb --extract out/release/*_arm64.deb out/arm64
       - run: SKEIN_TEST_ARM64="$PWD/out/arm64/usr/bin/skein" npm test -- test/e2e/arm64.test.ts
 
@@ -58,7 +82,9 @@ jobs:
       GH_TOKEN: ${{ github.token }}
       GH_REPO: ${{ github.repository }}
     steps:
-      - uses: actions/download-artifact@v8
+      - uses: actions/download-artifact@v8.0.1
         with:
           name: release
-      - run: gh release create "$GITHUB_REF_NAME" release/* --verify-tag --title "$GITHUB_REF_NAME" --notes-file release-notes.md
+      - run: ls -l release/* release-notes.md
+      - if: github.event_name == 'push'
+        run: gh release create "$GITHUB_REF_NAME" release/* --verify-tag --title "$GITHUB_REF_NAME" --notes-file release-notes.md
