@@ -276,7 +276,7 @@ test('[LEASE7] the volume waits while most nodes are held, after a drain that le
   const drained = await armed();
   await drained.cluster.write((tx) => drainWithVolumes(tx, drained.home.engine.id, true));
   drained.lab.kill();
-  await drained.lab.waits(/--leave-volumes/);
+  await drained.lab.waits(/the drain of node \S+ leaves its volumes there/);
 
   const unused = await armed();
   await unused.cluster.deploy('db', { replicas: 0 });
@@ -414,7 +414,7 @@ test('[LEASE12] a volume is not ready while no other node could take its tasks, 
   await setOthers(NodeSpecAvailability.ACTIVE);
   await lab.ready();
   await cluster.write((tx) => drainWithVolumes(tx, home.engine.id, true));
-  await lab.waits(/failover-unready: .* --leave-volumes/);
+  await lab.waits(/failover-unready: .* the drain of node \S+ leaves its volumes there/);
 });
 
 /** A cluster whose only standby has been drained for maintenance. */

@@ -135,7 +135,7 @@ function whyUnready(subject: Subject, lease: VolumeLease): string | undefined {
   if (!lease.armed) return `${node} has not confirmed its fence yet`;
   const source = sourceOf(subject);
   if (typeof source === 'string') return source;
-  if (volume.value.staysDuringDrain) return `${node} was drained with --leave-volumes`;
+  if (volume.value.staysDuringDrain) return `the drain of ${node} leaves its volumes there`;
   const route = routeFrom(subject, source);
   const isRefused = 'problem' in route && !(route.isBrief && hasPassedCheck(view, volume));
   return isRefused ? route.problem : whyTooFewManagers(view);
@@ -160,7 +160,7 @@ function whyVolumeWaits({ view, env }: Context, record: VolumeRecord): string | 
     return `volume ${name}, which the same tasks use, is on ${node}, which is up`;
   if (lease?.armed !== true)
     return `${node} had not confirmed a fence for volume ${name}, and may still write to it`;
-  if (staysDuringDrain) return `${node} was drained with --leave-volumes`;
+  if (staysDuringDrain) return `the drain of ${node} leaves its volumes there`;
   if (operation !== undefined && operation.kind !== MOVE)
     return `volume ${name} is ${operationTitle(operation)}`;
   if (lease.operationId === '' || outcome?.operationId !== lease.operationId) return undefined;
