@@ -1,4 +1,5 @@
 /** A plan: plain data that survives `JSON.stringify`, so it can be shown in one place and applied in another. */
+import { policySubject } from '../../model/data/stack-policy.ts';
 import type { DesiredCluster } from '../../stack/cluster-file.ts';
 import type { VolumeProtection } from '../../stack/volume-settings.ts';
 import type { Consequence } from '../../wire/gen/consequences.ts';
@@ -194,7 +195,8 @@ export type Plan = {
 /** What a step does, for `cannot ...`. */
 export function stepText(step: Step): string {
   if (step.op === 'set-volume-mode') return `set the mode of volume ${step.name}`;
-  if (step.op === 'set-volume-settings') return `set the copies and backups of volume ${step.name}`;
+  if (step.op === 'set-volume-settings')
+    return `set the copies and backups of ${policySubject(step.name)}`;
   const verb = step.op === 'create' || step.op === 'remove' ? step.op : 'update';
   return `${verb} ${step.kind} ${step.name}`;
 }

@@ -8,6 +8,10 @@ export const stackPolicyName = (stack: string): string => PREFIX + stack;
 
 export const isStackPolicyName = (name: string): boolean => name.startsWith(PREFIX);
 
+/** What a policy of this name applies to, for messages. */
+export const policySubject = (name: string): string =>
+  isStackPolicyName(name) ? `stack ${name.slice(PREFIX.length)}` : `volume ${name}`;
+
 export const policyOfStack = (
   policies: readonly VolumePolicy[],
   stack: string,
