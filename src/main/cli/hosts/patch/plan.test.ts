@@ -1,11 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Consequence } from '../../../../shared/wire/gen/consequences.ts';
+import { withNeeds } from '../../../../shared/model/depends-on.ts';
 import { NodeSpecAvailability } from '../../../../shared/wire/gen/specs.ts';
 import {
   Placement,
   RestartPolicy,
   RestartPolicyRestartCondition,
+  TaskState,
 } from '../../../../shared/wire/gen/types.ts';
 import {
   StartCheck,
@@ -135,6 +137,35 @@ test('[PAT3] data waits for its server unless it can move to a standby that is d
     assert.deepEqual(outline(plan), ['s0 db0']);
     assert.ok(!hasSameEffects(plan, planOf(layout)));
   }
+});
+
+test('[PAT3] a migration that shares the volume rules out a move only while it runs', () => {
+  const layout = { servers: [DUE, CURRENT, CURRENT], volumes: [{ home: 0, standby: 1 }] };
+  const ended = (state: State): State => ({
+    ...withTaskSpec('db0', NO_RESTART)(state),
+    tasks: state.tasks.map((task) =>
+      task.serviceId === 'db0'
+        ? { ...task, status: { ...task.status, state: TaskState.COMPLETE } }
+        : task,
+    ),
+  });
+  assert.deepEqual(outline(planOf(layout, { state: ended })), ['s0 data0>s1']);
+});
+
+test('[PAT4] the plan refuses to stop a service whose dependency was removed', () => {
+  const layout = { servers: [DUE, CURRENT, CURRENT], volumes: [{ home: 0, standby: 1 }] };
+  const needing = (name: string) => (state: State) => ({
+    ...state,
+    services: state.services.map((each) => {
+      const labels = withNeeds({}, each.id === 'db0' ? [{ name, condition: 'completed' }] : []);
+      return { ...each, spec: { ...each.spec, annotations: { ...each.spec.annotations, labels } } };
+    }),
+  });
+  assert.deepEqual(planOf(layout, { state: needing('web') }).obstacles, []);
+  assert.match(
+    planOf(layout, { state: needing('migrate') }).obstacles.join(),
+    /^s0: service db0 would not start again, because it depends on migrate, which was removed/,
+  );
 });
 
 test("[PAT3] a standby's failed check rules out a move, unless the standby is drained for its own turn", () => {

@@ -5,6 +5,7 @@ import { ANONYMOUS } from '../../../../shared/model/data/node-data.ts';
 import { completeCopiesOf } from '../../../../shared/model/data/volume-moves.ts';
 import { shareTask, tiedGroups } from '../../../../shared/model/data/volume-siblings.ts';
 import { isSticky } from '../../../../shared/model/data/volumes.ts';
+import { needsOf } from '../../../../shared/model/depends-on.ts';
 import { isAvailable } from '../../../../shared/model/nodes/node-status.ts';
 import type { Consequence } from '../../../../shared/wire/gen/consequences.ts';
 import type { Node } from '../../../../shared/wire/gen/objects.ts';
@@ -100,9 +101,15 @@ const stayTogether = ({ record: a }: Volume, { record: b }: Volume): boolean =>
 /** The nodes that are a standby of the whole group. An anonymous volume without copies goes with the others. */
 function standbysOfAll(state: State, group: readonly Volume[]): readonly Node[] {
   const users = new Set(group.flatMap(boundServices));
+  const live = new Set(
+    state.nodes.flatMap((node) => tasksOn(state, node)).map(({ serviceId }) => serviceId),
+  );
+  // A job that has ended has no task that the move could interrupt.
+  const running = state.services.filter(
+    ({ id, spec }) => users.has(spec.annotations.name) && live.has(id),
+  );
   const canMove =
-    group.every(({ mode }) => mode === VolumeMode.FOLLOW) &&
-    state.services.filter(({ spec }) => users.has(spec.annotations.name)).every(isRestarted);
+    group.every(({ mode }) => mode === VolumeMode.FOLLOW) && running.every(isRestarted);
   const copied = group.filter(
     ({ name, record }) => record.standbys.length > 0 || !ANONYMOUS.test(name),
   );
@@ -181,6 +188,22 @@ function candidateOf(server: Server, situation: Situation): Candidate {
   };
 }
 
+/** The new tasks of such a service would wait for ever. */
+function missingDependencies(state: State, node: Node): readonly string[] {
+  const names = new Set(state.services.map(({ spec }) => spec.annotations.name.toLowerCase()));
+  const own = new Set(tasksOn(state, node).map(({ serviceId }) => serviceId));
+  return state.services
+    .filter((service) => own.has(service.id) && isRestarted(service))
+    .flatMap(({ spec: { annotations } }) =>
+      needsOf(annotations.labels)
+        .filter(({ name }) => !names.has(name.toLowerCase()))
+        .map(
+          ({ name }) =>
+            `service ${annotations.name} would not start again, because it depends on ${name}, which was removed; deploy its stack first`,
+        ),
+    );
+}
+
 function obstaclesOf(step: Step, steps: readonly Step[], situation: Situation): readonly string[] {
   const { node, reboots, drains, consequences } = step;
   const { state, hasAutolock } = situation;
@@ -192,6 +215,7 @@ function obstaclesOf(step: Step, steps: readonly Step[], situation: Situation): 
       ? 'with autolock, a manager stays locked after a reboot; patch it by hand (docs/guides/upgrades.md)'
       : undefined,
     isNext ? whyQuorumNeeds(state.managers, node)?.replaceAll('\n', ' ') : undefined,
+    ...missingDependencies(state, node),
     ...(drains ? consequences : []).map(({ severity, text }) =>
       severity === 'refusal' ? text : undefined,
     ),
