@@ -84,6 +84,23 @@ const NO_RESTART = {
   restart: RestartPolicy.create({ condition: RestartPolicyRestartCondition.NONE }),
 };
 
+const withEndedTask = (state: State): State => ({
+  ...withTaskSpec('db0', NO_RESTART)(state),
+  tasks: state.tasks.map((task) =>
+    task.serviceId === 'db0'
+      ? { ...task, status: { ...task.status, state: TaskState.COMPLETE } }
+      : task,
+  ),
+});
+
+const needing = (name: string) => (state: State) => ({
+  ...state,
+  services: state.services.map((each) => {
+    const labels = withNeeds({}, each.id === 'db0' ? [{ name, condition: 'completed' }] : []);
+    return { ...each, spec: { ...each.spec, annotations: { ...each.spec.annotations, labels } } };
+  }),
+});
+
 test('[PAT1] a server is due for an upgrade, for a change since its boot, or for the end of an earlier run', () => {
   const world = new World({ servers: [CURRENT, CURRENT, CURRENT, DUE], volumes: [] });
   world.server('s1').hasChangedSinceBoot = true;
@@ -141,26 +158,11 @@ test('[PAT3] data waits for its server unless it can move to a standby that is d
 
 test('[PAT3] a migration that shares the volume rules out a move only while it runs', () => {
   const layout = { servers: [DUE, CURRENT, CURRENT], volumes: [{ home: 0, standby: 1 }] };
-  const ended = (state: State): State => ({
-    ...withTaskSpec('db0', NO_RESTART)(state),
-    tasks: state.tasks.map((task) =>
-      task.serviceId === 'db0'
-        ? { ...task, status: { ...task.status, state: TaskState.COMPLETE } }
-        : task,
-    ),
-  });
-  assert.deepEqual(outline(planOf(layout, { state: ended })), ['s0 data0>s1']);
+  assert.deepEqual(outline(planOf(layout, { state: withEndedTask })), ['s0 data0>s1']);
 });
 
 test('[PAT4] the plan refuses to stop a service whose dependency was removed', () => {
   const layout = { servers: [DUE, CURRENT, CURRENT], volumes: [{ home: 0, standby: 1 }] };
-  const needing = (name: string) => (state: State) => ({
-    ...state,
-    services: state.services.map((each) => {
-      const labels = withNeeds({}, each.id === 'db0' ? [{ name, condition: 'completed' }] : []);
-      return { ...each, spec: { ...each.spec, annotations: { ...each.spec.annotations, labels } } };
-    }),
-  });
   assert.deepEqual(planOf(layout, { state: needing('web') }).obstacles, []);
   assert.match(
     planOf(layout, { state: needing('migrate') }).obstacles.join(),
