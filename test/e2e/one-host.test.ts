@@ -87,9 +87,12 @@ test(
     const found = await Promise.all(hosts.map(({ engine }) => containerOf(engine, 'vpn')));
     const [first, second] = found[0] === '' ? hosts.toReversed() : hosts;
     assert.ok(first && second);
-    const ids = await checkGroup(first.engine, first.namespace.address);
-    await first.engine.docker('kill', ids[0] ?? '');
-    await checkGroup(first.engine, first.namespace.address, ids.slice(0, 3));
+    let ids = await checkGroup(first.engine, first.namespace.address);
+    // Once the leader knows that the port was open, a new task of `vpn` waits for it, and `client` has to start first.
+    for (let crash = 0; crash < 3; crash += 1) {
+      await first.engine.docker('kill', ids[0] ?? '');
+      ids = await checkGroup(first.engine, first.namespace.address, ids.slice(0, 3));
+    }
     first.namespace.unplug();
     await checkGroup(second.engine, second.namespace.address);
   },

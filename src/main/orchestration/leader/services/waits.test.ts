@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { DEFAULTS_LABEL } from '../../../../shared/model/compose-defaults.ts';
-import { JOIN_LABEL } from '../../../../shared/model/tasks/host-access.ts';
+import { HOST_LABEL_PREFIX, JOIN_LABEL } from '../../../../shared/model/tasks/host-access.ts';
 import { CAUSE_WORDS } from '../../../../shared/model/tasks/task-cause.ts';
 import { durationOf } from '../../../../shared/model/time.ts';
 import { Node } from '../../../../shared/wire/gen/objects.ts';
@@ -130,6 +130,28 @@ test("[SVC126] with Compose's defaults, a checked task has started once it has a
   await fleet.pass(5000);
   assert.equal(fleet.running(), 1);
 });
+
+for (const condition of ['started', 'healthy']) {
+  test(`[SVC132] a task that waits for a port is ${condition} only for the services in its network namespace`, async () => {
+    const fleet = new Fleet(1n, 1);
+    await fleet.pass(100);
+    void fleet.apply('late 60000', replicas(1), 'vpn');
+    const value = { image: 'a', labels: { [`${HOST_LABEL_PREFIX}network`]: 'service:vpn' } };
+    const dependent = waiting({ vpn: condition }, 1);
+    void fleet.apply('', { ...dependent, task: { runtime: { case: 'container', value } } });
+    void fleet.apply('a', dependent, 'other');
+    await fleet.pass(5000);
+    assert.equal(fleet.running(), 0);
+    await fleet.write((tx) => {
+      const [row = assert.fail()] = tx.tasks.byService('vpn');
+      const err = `${CAUSE_WORDS.port}82 to accept connections`;
+      tx.tasks.patch(row.id, { status: { ...row.status(), err } });
+    });
+    await fleet.pass(5000);
+    assert.deepEqual(printed(fleet), [`${TaskState.RUNNING}: `]);
+    assert.match(printed(fleet, 'other').join(), /^ready: waits for vpn/);
+  });
+}
 
 test('[SVC20] what can never be is said', async () => {
   const fleet = new Fleet();

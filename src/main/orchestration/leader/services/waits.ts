@@ -8,7 +8,8 @@ import { staysOnWatchedHost } from '../../../../shared/model/data/host-watchers.
 import { isUndone } from '../../../../shared/model/services/job-runs.ts';
 import { isAvailable } from '../../../../shared/model/nodes/node-status.ts';
 import { runsToEnd } from '../../../../shared/model/services/run-outcome.ts';
-import { hasStartedLate } from '../../../../shared/model/tasks/task-cause.ts';
+import { containerLabelsOf, joinsOf } from '../../../../shared/model/tasks/host-access.ts';
+import { hasStartedLate, taskCause } from '../../../../shared/model/tasks/task-cause.ts';
 import { isServing } from '../../../../shared/model/tasks/task-condition.ts';
 import type { Service } from '../../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
@@ -18,6 +19,7 @@ import type { Leading, Enqueue } from '../../../cluster/store/controller.ts';
 import { obstacleOf, type DependencyState, waitText } from './core/obstacle.ts';
 import type { Progress } from './core/progress.ts';
 import { rulesOf } from './core/rules.ts';
+import { isWanted } from './core/tasks.ts';
 import { serviceKey, waitKey } from './keys.ts';
 import { readProgress } from './progress.ts';
 import { isOf } from './records.ts';
@@ -59,6 +61,16 @@ function watchesUnavailableHost(view: View, service: Service): boolean {
   const last = volumeHolderIn(view, service, view.tasks.byService(service.id));
   const node = last && view.nodes.get(last.nodeId);
   return node !== undefined && !isAvailable(node);
+}
+
+/** The service may be the one that listens on the port for which the other's task waits (SVC132). */
+function mayServePortOf(view: View, service: Service, other: Service): boolean {
+  const joinsNetwork = joinsOf(containerLabelsOf(service.spec.task)).some(
+    (join) => join.namespace === 'network' && join.service === other.spec.annotations.name,
+  );
+  const waitsForPort = (row: TaskRow): boolean =>
+    isWanted(row) && row.state === TaskState.STARTING && taskCause(row) === 'port-wait';
+  return joinsNetwork && view.tasks.byService(other.id).some(waitsForPort);
 }
 
 export class Waits {
@@ -202,7 +214,9 @@ export class Waits {
     const isOver = rules.isHalted ? outcome.kind === 'open' && !progress.isBusy : rules.isStopped;
     if (condition === 'completed' && isOver)
       return { is: 'there', runs, hasStarted, ends, outcome: STOPPED };
-    if (condition !== 'completed' && store.head((view) => watchesUnavailableHost(view, other)))
+    const countsAsRunning = (view: View): boolean =>
+      watchesUnavailableHost(view, other) || mayServePortOf(view, service, other);
+    if (condition !== 'completed' && store.head(countsAsRunning))
       return { is: 'there', runs: true, hasStarted: true, ends, outcome };
     return { is: 'there', runs, hasStarted, ends, outcome };
   }
