@@ -63,13 +63,14 @@ function watchesUnavailableHost(view: View, service: Service): boolean {
   return node !== undefined && !isAvailable(node);
 }
 
+const waitsForPort = (row: TaskRow): boolean =>
+  isWanted(row) && row.state === TaskState.STARTING && taskCause(row) === 'port-wait';
+
 /** The service may be the one that listens on the port for which the other's task waits (SVC132). */
 function mayServePortOf(view: View, service: Service, other: Service): boolean {
   const joinsNetwork = joinsOf(containerLabelsOf(service.spec.task)).some(
     (join) => join.namespace === 'network' && join.service === other.spec.annotations.name,
   );
-  const waitsForPort = (row: TaskRow): boolean =>
-    isWanted(row) && row.state === TaskState.STARTING && taskCause(row) === 'port-wait';
   return joinsNetwork && view.tasks.byService(other.id).some(waitsForPort);
 }
 
