@@ -25,7 +25,13 @@ test('later', () => {});`;
 
 const root = mkdtempSync(join(tmpdir(), 'skein-runner-'));
 after(() => rmSync(root, { recursive: true }));
-for (const part of ['package.json', 'tools/test.ts', 'tools/test-runner', 'test/support/long.ts']) {
+for (const part of [
+  'package.json',
+  'tools/test.ts',
+  'tools/test-runner',
+  'test/support/long.ts',
+  'src/workers/tasks/executors/docker/testing/engine-versions.ts',
+]) {
   cpSync(join(ROOT, part), join(root, part), { recursive: true });
 }
 for (const [path, code] of Object.entries({
@@ -262,4 +268,9 @@ test("--changed runs the tests of a branch's commits and of its new files", (t) 
   const { stdout } = npmTest(['--changed', '--keep-going', '--verbose']);
   assert.match(stdout, /== types[^]*✔ shared in[^]*Failed:\n(?: {2}src\/fails\/.*\n){3}\n/);
   assert.doesNotMatch(stdout, /a cluster|a seed/);
+});
+
+test("a release's run allows the skips of programs that are not pinned", () => {
+  assert.equal(npmTest(['skips'], 'true').status, 1);
+  assert.equal(npmTest(['skips'], 'true', { SKEIN_TEST_PINNED: '1' }).status, 0);
 });
