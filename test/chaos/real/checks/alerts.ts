@@ -20,6 +20,8 @@ const DELAY_MS = 120_000;
 const UNNOTICED_MS = 15_000;
 /** Skein may not know yet of an outage that is younger, such as that of a silent host. */
 const UNKNOWN_MS = 30_000;
+/** A problem that returns sooner continues, and its delay does not begin again. */
+const GAP_MS = 60_000;
 
 type SiteOutage = Span & { readonly path: Path };
 
@@ -92,14 +94,20 @@ function wasNoticed(step: StepRecord, samples: readonly Sample[]): boolean {
 
 function* needlessAlerts({ samples, steps, alerts }: Observations): Generator<Violation> {
   const sent = alerts.flatMap(({ atMs, firing }) => firing.map((item) => ({ ...item, atMs })));
-  const faults = steps.flatMap(({ disturbances }) => disturbances).map(({ startMs }) => startMs);
+  const faults = steps.flatMap(({ disturbances }) => disturbances);
   for (const step of steps) {
     if ((step.healedMs ?? Infinity) - step.startMs >= DELAY_MS || wasNoticed(step, samples))
       continue;
+    const hit = new Set(step.disturbances.flatMap(({ hosts }) => hosts));
     for (const { atMs, code, name, since, reason } of sent) {
       const isOfStep = Date.parse(since) >= step.startMs && Date.parse(since) < step.endMs;
-      // A second crash continues the problem that began with the first.
-      const hasRecurred = isCrash(code) && faults.some((ms) => ms >= step.endMs && ms < atMs);
+      // A second crash continues the problem that began with the first, as does a second fault of a host.
+      const hasRecurred = faults
+        .filter(({ startMs }) => startMs >= step.endMs && startMs < atMs)
+        .some(
+          ({ startMs, hosts }) =>
+            isCrash(code) || (startMs < step.endMs + GAP_MS && hosts.some((host) => hit.has(host))),
+        );
       const isNeeded = step.rightAlerts?.includes(code) === true || LOSS.test(code) || hasRecurred;
       if (isOfStep && !isNeeded)
         yield {

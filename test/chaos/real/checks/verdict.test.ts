@@ -265,6 +265,20 @@ test('a step that nobody noticed, and that healed within the delay, sends nothin
   passes({ steps: [quiet], alerts: [message(300, '+failed-over shop_pgdata', 20)] });
 });
 
+test('a second fault of the same host within a minute may send the problem of the first', () => {
+  const first = { ...step('power-cut', 'h3'), ...span(0, 80), healedMs: 80_000 };
+  const seen = (host: string, at: number) => {
+    const disturbances = [{ ...FAULTS['power-cut'], startMs: at * 1000, hosts: [host] }];
+    return {
+      steps: [first, { ...step('power-cut', host), ...span(at, 200), disturbances }],
+      alerts: [message(170, '+node-down h3', 20)],
+    };
+  };
+  passes(seen('h3', 100));
+  fails(seen('h1', 100), /nobody noticed/);
+  fails(seen('h3', 150), /nobody noticed/);
+});
+
 test('only losses and past events stay listed after a step', () => {
   const codes = ['failed-over', 'rolled-back', 'crashing', 'copy-failed'];
   const problems = codes.map((code) => ({ code, name: 'db', reason: '', isPast: true }));
