@@ -40,7 +40,7 @@ function deployerText({ deployer }: Label): string {
     return 'max' in deployer ? `Up to ${deployer.max}` : deployer.map(code).join(', ');
   return {
     'own-stack': 'Its own stack',
-    checked: '[Within limits](access-rules.md#what-a-deployer-may-do)',
+    checked: '[Within limits](../reference/access-rules.md#what-a-deployer-may-do)',
   }[deployer];
 }
 
@@ -81,7 +81,7 @@ test("the manual's tables of labels are up to date", () => {
     Effect: ({ meaning }) => meaning,
     'A deployer may set it': deployerText,
   });
-  checkPage('docs/reference/internal-labels.md', INTERNAL, {
+  checkPage('docs/contributing/internal-labels.md', INTERNAL, {
     Label: nameOf,
     On: carriersOf,
     Meaning: ({ meaning }) => meaning,

@@ -10,7 +10,7 @@ export const CLUSTER = {
   imageKeep: label('com.skein.image-keep', ['cluster'], {
     feature: 'images',
     meaning:
-      'How many unused [stored images](image-rules.md#list-and-remove-images) of each name are kept. Set by `skein cluster update --image-keep`',
+      'How many unused [stored images](../reference/image-rules.md#list-and-remove-images) of each name are kept. Set by `skein cluster update --image-keep`',
   }),
   logKeep: label('com.skein.log-keep', ['cluster'], {
     feature: 'log-keep',
@@ -31,7 +31,7 @@ export const CLUSTER = {
   }),
   httpsAcmeEmail: label('com.skein.https.acme-email', ['cluster'], {
     meaning:
-      'The contact address of the ACME account, one of the [HTTPS settings](route-rules.md#lets-encrypt-and-other-acme-authorities) of `skein cluster update`',
+      'The contact address of the ACME account, one of the [HTTPS settings](../reference/route-rules.md#lets-encrypt-and-other-acme-authorities) of `skein cluster update`',
   }),
   httpsAcmeDirectory: label('com.skein.https.acme-directory', ['cluster'], {
     meaning: 'The URL of the ACME directory',

@@ -7,7 +7,7 @@ export const NODES = {
   }),
   imageEndpoint: label('com.skein.image-endpoint', ['node'], {
     meaning:
-      '`companion` on a Docker Engine whose companion serves [stored images](image-rules.md#how-nodes-get-images)',
+      '`companion` on a Docker Engine whose companion serves [stored images](../reference/image-rules.md#how-nodes-get-images)',
   }),
   sentArchives: label('com.skein.sent-archives', ['engine'], {
     meaning: '`true` on workers that unpack the secrets with targets below `/.skein-archive`',
@@ -27,7 +27,7 @@ export const NODES = {
   localManager: label('com.skein.local-manager', ['node'], {
     feature: 'local-managers',
     meaning:
-      "The ID of the Skein manager on this [Docker Engine's host](swarm-rules.md#former-managers)",
+      "The ID of the Skein manager on this [Docker Engine's host](../reference/swarm-rules.md#former-managers)",
   }),
   localManagerSockets: label('com.skein.local-manager.sockets', ['node'], {
     feature: 'local-managers',

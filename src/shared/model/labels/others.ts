@@ -12,7 +12,7 @@ export const OTHERS = {
       'The name of the [local cluster](../reference/cluster-file.md#a-local-cluster) whose file owns the object',
   }),
   networkMtu: label('com.skein.network.mtu', ['network driver'], {
-    meaning: 'The [MTU](network-rules.md#mtu) that the leader chose',
+    meaning: 'The [MTU](../reference/network-rules.md#mtu) that the leader chose',
   }),
   networkId: label('skein.network.id', ['Docker network'], {
     meaning: "The ID of the cluster's network for which a node has created this bridge",

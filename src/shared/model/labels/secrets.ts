@@ -13,7 +13,7 @@ export const SECRETS = {
   }),
   sentFile: label('com.skein.sent-file', ['secret'], {
     deployer: true,
-    meaning: 'The path of the [sent file](mount-rules.md) that it holds',
+    meaning: 'The path of the [sent file](../reference/mount-rules.md) that it holds',
   }),
   name: label('com.skein.name', ['secret', 'config'], {
     deployer: true,

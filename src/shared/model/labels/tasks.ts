@@ -3,7 +3,8 @@ import { label } from './label.ts';
 
 export const TASKS = {
   successionPorts: label('com.skein.succession.ports', ['task', 'container'], {
-    meaning: 'The ports on which it must [listen](deploy-rules.md#when-a-new-task-is-ready)',
+    meaning:
+      'The ports on which it must [listen](../reference/deploy-rules.md#when-a-new-task-is-ready)',
   }),
   successionHttp: label('com.skein.succession.http', ['task', 'container'], {
     meaning: 'The ports on which it must also reply',
@@ -16,7 +17,7 @@ export const TASKS = {
   }),
   successionTrial: label('com.skein.succession.trial', ['task', 'container'], {
     meaning:
-      'Old tasks served while it started. It got no [early checks](health-check-rules.md#early-checks), unless the value is `passed`',
+      'Old tasks served while it started. It got no [early checks](../reference/health-check-rules.md#early-checks), unless the value is `passed`',
   }),
   exitedWaiting: label('com.skein.exited-waiting', ['task'], {
     meaning: 'It exited while a service that it may need was starting, which fails no update',

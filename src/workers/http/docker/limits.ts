@@ -1,4 +1,4 @@
-/** The limits of Docker's API (docs/reference/internal-limits.md). */
+/** The limits of Docker's API (docs/contributing/internal-limits.md). */
 import { budgetBytes } from '../../../shared/host/memory-budget.ts';
 
 export const LIMITS = {
