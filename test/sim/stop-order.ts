@@ -4,7 +4,7 @@ import type { Commit } from '../../src/main/cluster/store/transaction.ts';
 import type { TaskRow, View } from '../../src/main/cluster/store/view.ts';
 import { volumeRecords } from '../../src/main/workloads/volumes/stored.ts';
 import { mountsOf } from '../../src/shared/model/tasks/docker-socket.ts';
-import { isNodeDown } from '../../src/shared/model/tasks/task-condition.ts';
+import { isNodeOrEngineDown } from '../../src/shared/model/tasks/task-condition.ts';
 import { millisOf } from '../../src/shared/model/time.ts';
 import type { Service } from '../../src/shared/wire/gen/objects.ts';
 import { NodeSpecAvailability } from '../../src/shared/wire/gen/specs.ts';
@@ -40,7 +40,8 @@ const stoppingOperations = (view: View, row: TaskRow) =>
 
 function isAwaited(view: View, row: TaskRow, nowMs: number): boolean {
   const node = view.nodes.get(row.nodeId);
-  if (row.state < ASSIGNED || row.state > RUNNING || !node || isNodeDown(node)) return false;
+  if (row.state < ASSIGNED || row.state > RUNNING || !node || isNodeOrEngineDown(node))
+    return false;
   const isHalted = stoppingOperations(view, row).length > 0;
   // A task with a volume may stay on a drained node until the volume moves.
   if (row.desiredState < SHUTDOWN)
@@ -53,7 +54,7 @@ function isAwaited(view: View, row: TaskRow, nowMs: number): boolean {
 function stopsOnPurpose(view: View, row: TaskRow, service: Service): boolean {
   const operations = stoppingOperations(view, row);
   if (operations.some(({ kind }) => kind === VolumeOperationKind.FAILOVER)) return false;
-  if (row.state !== RUNNING || isNodeDown(view.nodes.get(row.nodeId))) return false;
+  if (row.state !== RUNNING || isNodeOrEngineDown(view.nodes.get(row.nodeId))) return false;
   const isReplaced = view.tasks
     .bySlot(service.id, row.slot)
     .some((other) => row.slot > 0 && other.state === RUNNING && other.desiredState === RUNNING);

@@ -1,6 +1,6 @@
 /** Stops or removes services, each after the tasks of its dependents have ended. */
 import { namingAmong, stopLimitMs, stoppedBefore } from '../stack/stop-order.ts';
-import { isNodeDown } from '../model/tasks/task-condition.ts';
+import { isNodeOrEngineDown } from '../model/tasks/task-condition.ts';
 import { Code, unless } from '../rpc/errors.ts';
 import { CLUSTER_LABEL, DOCKER_LABEL, stackOf } from '../stack/labels.ts';
 import type { Service, Task } from '../wire/gen/objects.ts';
@@ -80,7 +80,7 @@ export async function endingOf(
     const node = nodes.get(task.nodeId);
     const name = `${task.serviceAnnotations.name}${task.slot ? `.${task.slot}` : ''}`;
     const title = `${name} on node ${node?.description?.hostname ?? task.nodeId}`;
-    return { task, title, isDown: node === undefined || isNodeDown(node) };
+    return { task, title, isDown: node === undefined || isNodeOrEngineDown(node) };
   });
 }
 

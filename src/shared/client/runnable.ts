@@ -25,10 +25,10 @@ export function onlyProcesses(nodes: readonly Node[]): boolean {
   return runtimes.length > 0 && runtimes.every((name) => name === 'process');
 }
 
-export const runsContainers = (node: Node): boolean => runtimeOf(node) === 'docker';
+export const hasDockerRuntime = (node: Node): boolean => runtimeOf(node) === 'docker';
 
 export const hasDockerNode = async (control: Control): Promise<boolean> =>
-  (await control.ListNodes({})).nodes.some(runsContainers);
+  (await control.ListNodes({})).nodes.some(hasDockerRuntime);
 
 export const hasOnlyProcesses = async (control: Control): Promise<boolean> =>
   onlyProcesses((await control.ListNodes({})).nodes);

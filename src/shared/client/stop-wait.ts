@@ -59,11 +59,11 @@ async function stillStopping({ control }: Cluster, ids: readonly string[]): Prom
     if (!isStopped(seen.service.spec)) {
       throw new ClientError('failed', `service ${name} was started again during the wait`);
     }
-    const count = seen.tasks.filter((task) => mayRun(task, seen)).length;
+    const count = seen.tasks.filter((task) => isAwaitedToStop(task, seen)).length;
     if (count > 0) lines.push(`service ${name} did not stop in time: ${count} of its tasks remain`);
   }
   return lines;
 }
 
-const mayRun = ({ status, nodeId }: Task, { downNodes }: Observation): boolean =>
+const isAwaitedToStop = ({ status, nodeId }: Task, { downNodes }: Observation): boolean =>
   status.state <= TaskState.RUNNING && !downNodes.has(nodeId);

@@ -1,11 +1,11 @@
 /** Whoever works with the cluster: through the calls that every client has. */
 import assert from 'node:assert/strict';
+import { hasEnded, isWanted } from '../../../src/shared/model/states.ts';
 import type { Service } from '../../../src/shared/wire/gen/objects.ts';
 import { UpdateServiceRequestRollback } from '../../../src/shared/wire/gen/control.ts';
 import { NodeSpecAvailability, type ServiceSpec } from '../../../src/shared/wire/gen/specs.ts';
 import type { Init } from '../../../src/shared/wire/runtime.ts';
 import { RpcError } from '../../../src/shared/rpc/errors.ts';
-import { hasEnded, isWanted } from '../../../src/main/orchestration/leader/services/core/tasks.ts';
 import type { View } from '../../../src/main/cluster/store/view.ts';
 import { StoreError } from '../../../src/main/cluster/store/transaction.ts';
 import { TaskState } from '../../../src/shared/wire/gen/types.ts';

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import type { Dependencies } from '../../../src/main/orchestration/agent/dependencies.ts';
 import type { MemoryTasks } from '../../../src/main/orchestration/agent/testing/memory-tasks.ts';
-import { hasEnded, isWanted } from '../../../src/main/orchestration/leader/services/core/tasks.ts';
 import type { TaskShared, View } from '../../../src/main/cluster/store/view.ts';
+import { hasEnded, isWanted } from '../../../src/shared/model/states.ts';
 import { TaskState } from '../../../src/shared/wire/gen/types.ts';
 
 type Worker = { readonly tasks: MemoryTasks; readonly held: Dependencies };

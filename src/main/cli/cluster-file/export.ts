@@ -7,11 +7,11 @@ import {
   PUBLIC_ADDRESS_LABEL,
 } from '../../../shared/model/networks/public-addresses.ts';
 import { advertisedAddress, isEngineNode } from '../../../shared/model/nodes/engines.ts';
+import { isReady } from '../../../shared/model/states.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import type { VolumePool } from '../../../shared/wire/gen/volume_jobs.ts';
 import type { SshAddress } from '../../cluster/ssh/address.ts';
 import type { Locator } from '../hosts/locate.ts';
-import { isUp } from '../hosts/readiness.ts';
 import { inspectHost } from '../setup/facts.ts';
 import { inspectNetwork } from '../setup/host-network.ts';
 import { readUnit } from '../setup/node-addresses.ts';
@@ -84,7 +84,7 @@ export async function exportCluster(
       continue;
     }
     const pool = state.pools.get(node.id);
-    if (!isUp(node)) gaps.push(`any pool of node ${nodeName(node)}: the node is down`);
+    if (!isReady(node)) gaps.push(`any pool of node ${nodeName(node)}: the node is down`);
     else if (pool?.fault) gaps.push(`the pool of node ${nodeName(node)}: ${pool.fault}`);
     servers.set(found.address.text, await serverOf(node, found.address, pool));
   }

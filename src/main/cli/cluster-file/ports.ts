@@ -1,7 +1,7 @@
 /** Tests the ports between the running servers with new connections, and plans to open them in ufw (CFL13, CFL14). */
 import type { MemberRow } from '../../../shared/client/nodes/cluster-status.ts';
+import { isReady } from '../../../shared/model/states.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
-import { isUp } from '../hosts/readiness.ts';
 import { advertises, endpointsOf } from '../setup/address-choice.ts';
 import type { Host } from '../setup/host-network.ts';
 import { testAlone } from '../setup/node-addresses.ts';
@@ -35,7 +35,7 @@ async function untilUp({ cluster, err }: Session, ids: readonly string[]): Promi
   const { control, clock } = cluster;
   const endMs = clock.nowMs() + RECONNECT_MS;
   const isWaiting = async (): Promise<boolean> =>
-    (await control.ListNodes({})).nodes.some((node) => ids.includes(node.id) && !isUp(node));
+    (await control.ListNodes({})).nodes.some((node) => ids.includes(node.id) && !isReady(node));
   if (await isWaiting()) err('Waiting for the nodes to reconnect\n');
   while (clock.nowMs() < endMs && (await isWaiting())) await clock.sleep(POLL_MS);
 }
@@ -65,14 +65,16 @@ export class PortCheck {
       return node && isSetUp && (ip === undefined || advertises(node, ip)) ? { node, host } : [];
     });
     const probes: Probe[] = pairsOf(peers).flatMap(([from, to]) =>
-      portTests(from, to, isUp(to.node)).map((test) => ({ from: from.host, to: to.host, test })),
+      portTests(from, to, isReady(to.node)).map((test) => ({ from: from.host, to: to.host, test })),
     );
     for (const { node, host } of peers.length === 1 ? peers : []) {
       const test: PortTest = (paths) =>
         Promise.all(endpointsOf(node).map((each) => testAlone(paths, host, each)));
       probes.push({ from: host, to: host, test });
     }
-    const key = JSON.stringify(peers.map(({ node }) => [node.id, isUp(node), endpointsOf(node)]));
+    const key = JSON.stringify(
+      peers.map(({ node }) => [node.id, isReady(node), endpointsOf(node)]),
+    );
     if (this.#last?.key !== key) {
       const unused = await unusedPort(session.cluster.control, nodes);
       this.#last = { key, findings: await this.#test(probes, unused) };

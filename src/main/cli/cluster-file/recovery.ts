@@ -6,9 +6,9 @@ import { completeCopiesOf } from '../../../shared/model/data/volume-moves.ts';
 import { referenceOf } from '../../../shared/model/data/volume-reference.ts';
 import { mountsInUse, titleAmong } from '../../../shared/model/data/volume-titles.ts';
 import { isEngineNode } from '../../../shared/model/nodes/engines.ts';
+import { isReady } from '../../../shared/model/states.ts';
 import { Code, unless } from '../../../shared/rpc/errors.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
-import { isUp } from '../hosts/readiness.ts';
 import type { ClusterState } from './cluster-state.ts';
 import type { Item, Leftover } from './section.ts';
 import type { Survey } from './survey.ts';
@@ -86,7 +86,7 @@ export async function recoveryItems(
   { nodes, silent }: ClusterState,
 ): Promise<readonly Item[]> {
   const live = nodes.filter(
-    (node) => isUp(node) && !silent.some(({ nodeId }) => nodeId === node.id),
+    (node) => isReady(node) && !silent.some(({ nodeId }) => nodeId === node.id),
   );
   const unlisted = nodes.filter(
     (node) => !isEngineNode(node) && !members.some(({ identity }) => identity.nodeId === node.id),

@@ -7,10 +7,10 @@ import { retryingConflicts } from '../../../shared/rpc/errors.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import { NodeRole } from '../../../shared/wire/gen/types.ts';
 import { findNode } from '../../../shared/client/lookup.ts';
+import { isReady } from '../../../shared/model/states.ts';
 import { rootCommand } from '../../cluster/ssh/address.ts';
 import { CommandError } from '../command-error.ts';
 import { newManagerWarnings } from '../hosts/key-access.ts';
-import { isUp } from '../hosts/readiness.ts';
 import { recordHosts } from '../remote/context-hosts.ts';
 import { timeoutMsOf } from '../rollout/wait.ts';
 import { advertises } from '../setup/address-choice.ts';
@@ -102,7 +102,7 @@ function setupItems(server: Member, node: Node, installer: Installer): readonly 
         `the host does not have ${ip}, and its mesh does not listen; restore that address, or correct "advertise_addr"`,
       ),
     ];
-  if (isUp(node) && facts.hasDaemon) return [];
+  if (isReady(node) && facts.hasDaemon) return [];
   const detail = 'its node is down; this starts it and tests its ports';
   return [leftover(server, detail, skeinCommand('node', 'add', address.text))];
 }
@@ -119,7 +119,7 @@ function roleItems(
       ? []
       : [leftover(server, 'it is a manager, and the file says worker', demote)];
   }
-  if (!isUp(node) || (roleOf(node) === 'manager' && node.managerStatus !== undefined)) return [];
+  if (!isReady(node) || (roleOf(node) === 'manager' && node.managerStatus !== undefined)) return [];
   const run = async ({ cluster, socket, err }: Session): Promise<void> => {
     const subject = { reference: server.address.host, node, role: NodeRole.MANAGER, isOwn: false };
     const wait = {
@@ -239,7 +239,7 @@ export function serverItems(
     ...eachNode(publicAddressNotes),
     ...eachNode(labelItems),
     ...eachNode((server, node) =>
-      isUp(node) && server.facts.hasDaemon ? poolItems(server, state.pools.get(node.id)) : [],
+      isReady(node) && server.facts.hasDaemon ? poolItems(server, state.pools.get(node.id)) : [],
     ),
     ...joining.flatMap((server) => poolItems(server, undefined)),
   ];

@@ -2,11 +2,11 @@
 import manifest from '../../../../package.json' with { type: 'json' };
 import { nodeName, nodeNames } from '../../../shared/client/diagnosis/diagnosis.ts';
 import { OLDER_VERSION } from '../../../shared/model/nodes/node-version.ts';
+import { isReady } from '../../../shared/model/states.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import { CommandError } from '../command-error.ts';
 import { isOlderNumber } from '../hosts/build.ts';
 import { Locator } from '../hosts/locate.ts';
-import { isUp } from '../hosts/readiness.ts';
 import { backUpState } from '../hosts/upgrade-backup.ts';
 import { planUpgrade } from '../hosts/upgrade-plan.ts';
 import { Upgrade } from '../hosts/upgrade.ts';
@@ -29,7 +29,7 @@ export function versionItems(
   const { version } = manifest;
   const differing = nodes.filter(
     (node) =>
-      isUp(node) &&
+      isReady(node) &&
       versionOf(node) !== version &&
       members.some(({ identity }) => identity.nodeId === node.id),
   );

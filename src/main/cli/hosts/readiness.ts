@@ -5,9 +5,10 @@ import { nodeName } from '../../../shared/client/diagnosis/diagnosis.ts';
 import { routesAmong } from '../../../shared/client/routes/http-routes.ts';
 import { statusMessage, statusWord } from '../../../shared/client/text/node-text.ts';
 import { portsOfService } from '../../../shared/client/diagnosis/published-ports.ts';
+import { isReady } from '../../../shared/model/states.ts';
 import { Code, unless } from '../../../shared/rpc/errors.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
-import { NodeStatusState, PortConfigProtocol } from '../../../shared/wire/gen/types.ts';
+import { PortConfigProtocol } from '../../../shared/wire/gen/types.ts';
 
 export const CALL = { timeoutMs: 15_000 } as const;
 /** The managers report at different moments, so a busy cluster's lag is rarely 0. */
@@ -61,8 +62,6 @@ export async function readHealth({ control, operations, routes, edge }: Cluster)
   };
 }
 
-export const isUp = ({ status }: Node): boolean => status.state === NodeStatusState.READY;
-
 export const portsOf = ({ ports }: Health, { id }: Node): readonly Port[] =>
   ports.filter(({ nodeId }) => nodeId === id);
 
@@ -75,7 +74,7 @@ export function whyNotServing(
   const name = nodeName(known);
   const node = health.nodes.find(({ id }) => id === known.id);
   if (node === undefined) return `node ${name} was removed`;
-  if (!isUp(node))
+  if (!isReady(node))
     return [`node ${name} is ${statusWord(node)}`, statusMessage(node)].filter(Boolean).join(': ');
   const member = health.managers.members.find(({ nodeId }) => nodeId === node.id);
   if (member?.answers === false) return `manager ${name} is unreachable: ${member.error}`;
@@ -101,7 +100,7 @@ export function inRestartOrder<T extends { readonly node: Node }>(
 ): readonly T[] {
   const rank = ({ node }: T): number => {
     const member = members.find(({ nodeId }) => nodeId === node.id);
-    if (member === undefined) return isUp(node) ? 4 : 3;
+    if (member === undefined) return isReady(node) ? 4 : 3;
     return member.leads ? 2 : Number(member.answers);
   };
   return hosts.toSorted((a, b) => rank(a) - rank(b));

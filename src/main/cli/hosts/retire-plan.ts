@@ -19,8 +19,8 @@ import { CommandError } from '../command-error.ts';
 import { checkDrain } from '../volume/drain.ts';
 import { isUnavailable } from '../../../shared/model/data/volume-status.ts';
 import { whyImmovable, whyNoRoom, whyUnplaceable } from './drain-obstacles.ts';
-import { isUp } from './readiness.ts';
 import { restoreAdvice } from '../../../shared/model/data/restore-advice.ts';
+import { isReady } from '../../../shared/model/states.ts';
 
 export const retireRefusal = (node: Node, ...causes: readonly string[]): CommandError =>
   new CommandError(causes.map((cause) => `cannot retire node ${nodeName(node)}: ${cause}`));
@@ -51,7 +51,7 @@ export async function remainingManagers(
   throw retireRefusal(node, `the cluster would lose quorum; first start or retire ${names}`);
 }
 
-const isHeld = ({ nodeIds, mode, record }: NamedVolume, { id }: Node): boolean =>
+const isHeldBy = ({ nodeIds, mode, record }: NamedVolume, { id }: Node): boolean =>
   nodeIds.length === 1 &&
   nodeIds[0] === id &&
   isSticky(mode) &&
@@ -113,7 +113,7 @@ export async function strandedData(
         ].join(', or ')
       : `let it move with "${skeinCommand('volume', 'update', '--mode', 'follow', name)}"`;
   const volumes = listed.volumes
-    .filter((volume) => isHeld(volume, node) && !(moves && volume.mode === VolumeMode.FOLLOW))
+    .filter((volume) => isHeldBy(volume, node) && !(moves && volume.mode === VolumeMode.FOLLOW))
     .map((volume) => `volume ${volume.name} would stay on it; ${fix(volume)}`);
   const pooled = listed.volumes
     .filter(
@@ -143,14 +143,14 @@ export async function strandedData(
 }
 
 const isActive = (node: Node): boolean =>
-  isUp(node) && node.spec.availability === NodeSpecAvailability.ACTIVE;
+  isReady(node) && node.spec.availability === NodeSpecAvailability.ACTIVE;
 
 /** Why the tasks that a drain stops could not start again. */
 export async function drainObstacles(
   { control, volumes }: Cluster,
   node: Node,
 ): Promise<readonly string[]> {
-  if (!isUp(node)) return [];
+  if (!isReady(node)) return [];
   const [{ nodes }, { services }, { tasks }, listed] = await Promise.all([
     control.ListNodes({}),
     control.ListServices({}),
@@ -167,7 +167,7 @@ export async function drainObstacles(
     ...services.filter(({ id }) => here.has(id)).flatMap((each) => whyUnplaceable(each, targets)),
     ...whyNoRoom(node, targets, services, tasks),
     ...(listed?.volumes
-      .filter((volume) => isHeld(volume, node) && volume.mode === VolumeMode.FOLLOW)
+      .filter((volume) => isHeldBy(volume, node) && volume.mode === VolumeMode.FOLLOW)
       .flatMap((volume) => whyImmovable(volume, node, targets, listed.nodes)) ?? []),
   ];
 }

@@ -3,6 +3,7 @@ import type { Cluster } from '../../../shared/client/cluster.ts';
 import { nodeName, skeinCommand } from '../../../shared/client/diagnosis/diagnosis.ts';
 import { drainNode } from '../../../shared/client/operator.ts';
 import { askForRole, untilRole } from '../../../shared/client/nodes/roles.ts';
+import { isReady } from '../../../shared/model/states.ts';
 import { Code, unless } from '../../../shared/rpc/errors.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import { NodeRole, NodeStatusState, TaskState } from '../../../shared/wire/gen/types.ts';
@@ -14,7 +15,6 @@ import { drain } from '../volume/drain.ts';
 import { VolumeWatch } from '../volume/follow.ts';
 import { waitForServices } from '../rollout/wait.ts';
 import type { Locator } from './locate.ts';
-import { isUp } from './readiness.ts';
 import { retireRefusal, strandedData } from './retire-plan.ts';
 import { deleteUfwRules } from './ufw-rules.ts';
 import { holdAnonymousVolumes, leaveCluster, uninstall, volumesOnHost } from './uninstall.ts';
@@ -84,7 +84,7 @@ export async function retire(cluster: Cluster, retirement: Retirement): Promise<
     throw new CommandError([...known.lines, advice], known.exitCode);
   });
   // The old managers of a restored cluster are down and outside raft, and the leader refuses to demote them.
-  const isJoining = isUp(node) && node.spec.desiredRole === NodeRole.MANAGER;
+  const isJoining = isReady(node) && node.spec.desiredRole === NodeRole.MANAGER;
   if (node.managerStatus !== undefined || isJoining) {
     report(`${name}: demoting`);
     const subject = { reference: name, node, role: NodeRole.WORKER, isOwn: false };

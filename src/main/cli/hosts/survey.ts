@@ -2,12 +2,12 @@
 import { Flags } from '@oclif/core';
 import { nodeName } from '../../../shared/client/diagnosis/diagnosis.ts';
 import { isEngineNode } from '../../../shared/model/nodes/engines.ts';
+import { isReady } from '../../../shared/model/states.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import type { SshAddress } from '../../cluster/ssh/address.ts';
 import { asCommandError, CommandError } from '../command-error.ts';
 import { ClaimedHost } from './claim.ts';
 import type { Locator } from './locate.ts';
-import { isUp } from './readiness.ts';
 
 /** A shared SSH connection takes a minute to notice that its host is gone. */
 const SLOW_LOGIN_MS = 10_000;
@@ -69,7 +69,7 @@ export async function skippedManagers(
 ): Promise<readonly ClaimedHost[]> {
   const hosts: ClaimedHost[] = [];
   for (const node of skipped) {
-    if (node.managerStatus === undefined || !isUp(node) || isEngineNode(node)) continue;
+    if (node.managerStatus === undefined || !isReady(node) || isEngineNode(node)) continue;
     const { address } = await locator.find(node);
     if (address !== undefined) hosts.push(new ClaimedHost(address, owner));
   }

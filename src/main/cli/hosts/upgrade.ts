@@ -3,6 +3,7 @@ import type { Cluster } from '../../../shared/client/cluster.ts';
 import { nodeName } from '../../../shared/client/diagnosis/diagnosis.ts';
 import { faultOf, TRAFFIC_PLUGIN } from '../../../shared/model/nodes/node-faults.ts';
 import { nodeVersion } from '../../../shared/model/nodes/node-version.ts';
+import { isReady } from '../../../shared/model/states.ts';
 import { unlockKeyText } from '../../../shared/model/unlock-key.ts';
 import { RpcError } from '../../../shared/rpc/errors.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
@@ -13,7 +14,6 @@ import { claimAll, type JobResult } from './claim.ts';
 import {
   type Health,
   inRestartOrder,
-  isUp,
   type Port,
   portsOf,
   readHealth,
@@ -72,7 +72,7 @@ export class Upgrade {
     for (const step of steps)
       staged.push(await this.#stage({ ...step, installed: await step.host.inspect() }));
     for (const step of staged) {
-      if (!needsRestart(step) || (step.installed.isRunning && isUp(step.node)))
+      if (!needsRestart(step) || (step.installed.isRunning && isReady(step.node)))
         this.#serving.set(step.node, portsOf(this.#health, step.node));
     }
     await this.#requireServing();

@@ -1,7 +1,7 @@
 /** Which platforms an image needs in a cluster. */
 import { constraintTest } from '../../../shared/model/placement/constraints.ts';
 import { architectureName } from '../../../shared/model/nodes/node-fit.ts';
-import { runsContainers } from '../../../shared/client/runnable.ts';
+import { hasDockerRuntime } from '../../../shared/client/runnable.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import { NodeSpecAvailability } from '../../../shared/wire/gen/specs.ts';
 
@@ -35,7 +35,7 @@ export function nodePlatforms(
   nodes: readonly Node[],
   constraints: readonly string[] = [],
 ): readonly ImagePlatform[] {
-  const all = nodes.filter(runsContainers);
+  const all = nodes.filter(hasDockerRuntime);
   const matching = all.filter(constraintTest(constraints));
   const active = matching.filter(({ spec }) => spec.availability !== NodeSpecAvailability.DRAIN);
   const chosen = [active, matching].find((list) => list.length > 0) ?? all;

@@ -7,7 +7,7 @@ import {
 } from '../../../shared/client/build-origin.ts';
 import type { Cluster, WithUploads } from '../../../shared/client/cluster.ts';
 import { requireFeature } from '../../../shared/client/features.ts';
-import { runsContainers, onlyProcesses } from '../../../shared/client/runnable.ts';
+import { hasDockerRuntime, onlyProcesses } from '../../../shared/client/runnable.ts';
 import { parseImageReference } from '../../../shared/model/images/image-reference.ts';
 import { architectureName } from '../../../shared/model/nodes/node-fit.ts';
 import { containerOf, withContainer, withPlacement } from '../../../shared/spec/edit.ts';
@@ -176,7 +176,7 @@ class StackImages {
     const { build, spec, stored, platforms } = job;
     const { terminal, isDryRun = false, sharesEngine = false } = this.#options;
     const needsNoImage = sharesEngine
-      ? !this.#nodes.some(runsContainers)
+      ? !this.#nodes.some(hasDockerRuntime)
       : onlyProcesses(this.#nodes);
     if (needsNoImage) return spec;
     if (isDryRun) {

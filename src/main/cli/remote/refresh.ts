@@ -50,11 +50,13 @@ function assigned(
   { addresses, hosts = {} }: Context,
   { list, reached, ssh }: News,
 ): Map<string, string> {
-  const isLive = (id: string): boolean =>
+  const isMember = (id: string): boolean =>
     list.workerIds.includes(id) || list.managers.some(({ nodeId }) => nodeId === id);
   const here = reached.address.text;
-  const byNode = new Map(Object.entries(hosts).filter(([id, text]) => isLive(id) && text !== here));
-  if (isLive(reached.nodeId)) {
+  const byNode = new Map(
+    Object.entries(hosts).filter(([id, text]) => isMember(id) && text !== here),
+  );
+  if (isMember(reached.nodeId)) {
     const isListed = addresses.includes(byNode.get(reached.nodeId) ?? '');
     if (!isListed) byNode.set(reached.nodeId, here);
   }

@@ -10,7 +10,7 @@ import { CommandError } from '../command-error.ts';
 import { addressToward } from './address-choice.ts';
 import { type Facts, inspectBootedHost, inspectHost, STATE_DIR } from './facts.ts';
 import { type Host, inspectNetwork, isUsable, sourceTo } from './host-network.ts';
-import { type HostSetup, isReady } from './host-setup.ts';
+import { type HostSetup, isReadyAs } from './host-setup.ts';
 import {
   correctAddress,
   listed,
@@ -87,7 +87,7 @@ async function requireControlPorts(
   const results: PortResult[] = [];
   for (const peer of peers) {
     const endpoint = endpointOf(peer.node.managerStatus?.addr ?? '');
-    if (endpoint === undefined || !isReady(peer.node, 'manager')) continue;
+    if (endpoint === undefined || !isReadyAs(peer.node, 'manager')) continue;
     results.push(await setup.paths.tcp(host, peer.host, endpoint));
     if (role === 'manager' && ip !== undefined && peer.host !== undefined)
       results.push(await setup.paths.tcp(peer.host, host, { host: ip, port: MANAGER_PORT }, false));
@@ -151,7 +151,7 @@ export async function addNode(addition: Addition): Promise<Added> {
   const joinedAs = existing?.spec.desiredRole === NodeRole.MANAGER ? 'manager' : role;
   const isExpired = existing !== undefined && mustRejoin(facts, existing);
   const isUnfinished =
-    existing !== undefined && facts.isJoining && joinedAs === role && !isReady(existing, role);
+    existing !== undefined && facts.isJoining && joinedAs === role && !isReadyAs(existing, role);
   const host = await inspectNetwork(setup.address);
   const others = nodes.filter(({ id }) => id !== existing?.id);
   let peers = await findPeers(setup, others, addition);
@@ -160,7 +160,7 @@ export async function addNode(addition: Addition): Promise<Added> {
     ({ node, peers } = await joinCluster({ ...addition, facts, host, peers, leader, token }));
   } else {
     const unit = await setup.resume(facts, facts.identity);
-    if (existing === undefined || !isReady(existing, joinedAs))
+    if (existing === undefined || !isReadyAs(existing, joinedAs))
       await suspectAddress(setup, host, facts);
     const status = () => addition.operations.Status({ withPeers: true });
     await correctAddress(setup, {
@@ -172,7 +172,7 @@ export async function addNode(addition: Addition): Promise<Added> {
       joinAddress: address,
     });
     if (isExpired) await rejoin(setup, { host, facts, node: existing, cluster, address });
-    else if (existing !== undefined && joinedAs === 'worker' && !isReady(existing, joinedAs))
+    else if (existing !== undefined && joinedAs === 'worker' && !isReadyAs(existing, joinedAs))
       await redirect(setup, host, facts, address);
     node = await setup.untilListed(control, unit, joinedAs, setup.givenAddress);
   }

@@ -118,7 +118,7 @@ export type Prelude = {
   readonly summary: (output: string) => string;
 };
 
-export const isReady = ({ status, managerStatus }: Node, role: Role): boolean =>
+export const isReadyAs = ({ status, managerStatus }: Node, role: Role): boolean =>
   status.state === NodeStatusState.READY &&
   (role === 'worker' || managerStatus?.reachability === RaftMemberStatusReachability.REACHABLE);
 
@@ -128,7 +128,7 @@ export function readyAt(
   role: Role,
   ip: string | undefined,
 ): Node | string | undefined {
-  if (node === undefined || !isReady(node, role)) return undefined;
+  if (node === undefined || !isReadyAs(node, role)) return undefined;
   return ip === undefined || advertises(node, ip)
     ? node
     : `the cluster does not list it at ${ip}; an older Skein on the host must be upgraded first`;

@@ -27,7 +27,7 @@ import {
 } from './address-options.ts';
 import { type Facts, valuesOf } from './facts.ts';
 import { type Host, inspectNetwork } from './host-network.ts';
-import { type HostSetup, isReady } from './host-setup.ts';
+import { type HostSetup, isReadyAs } from './host-setup.ts';
 import { closedLines, type Paths, type PortResult } from './paths.ts';
 import { type Peer, testPeers } from './peers.ts';
 import { type Endpoint, endpointOf, isOpenFromHere } from './ports.ts';
@@ -134,7 +134,7 @@ export async function correctAddress(setup: HostSetup, correction: Correction): 
   if (choice === undefined) return;
   const heading = `cannot change the address of ${setup.address.text} to ${choice.ip}:`;
   const unit = await readUnit(host, facts);
-  const isInUse = node === undefined || (isReady(node, 'worker') && advertises(node, choice.ip));
+  const isInUse = node === undefined || (isReadyAs(node, 'worker') && advertises(node, choice.ip));
   if (unit === undefined) {
     if (node !== undefined && isInUse) return;
     throw new CommandError(

@@ -17,7 +17,7 @@ import type { Node } from '../../../shared/wire/gen/objects.ts';
 import { type SshAddress, sshAddress } from '../../cluster/ssh/address.ts';
 import { endpointsOf } from './address-choice.ts';
 import { type Host, inspectNetwork } from './host-network.ts';
-import { type HostSetup, isReady } from './host-setup.ts';
+import { type HostSetup, isReadyAs } from './host-setup.ts';
 import { closedLines, type Paths, type PortResult } from './paths.ts';
 
 const PEERS_MAX = 50;
@@ -63,7 +63,7 @@ export async function findPeers(
   const ready = others
     .filter(
       (node) =>
-        (isReady(node, 'worker') || node.managerStatus?.leader === true) &&
+        (isReadyAs(node, 'worker') || node.managerStatus?.leader === true) &&
         endpointsOf(node).length > 0,
     )
     .toSorted((a, b) => b.role - a.role);

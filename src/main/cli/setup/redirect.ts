@@ -8,7 +8,7 @@ import { asCommandError } from '../command-error.ts';
 import { flagIn, withFlag } from './address-options.ts';
 import { type Facts, inspectHost } from './facts.ts';
 import { type Host, inspectNetwork } from './host-network.ts';
-import { type HostSetup, isReady } from './host-setup.ts';
+import { type HostSetup, isReadyAs } from './host-setup.ts';
 import { readUnit, type Unit } from './node-addresses.ts';
 import { endpointOf, probeTcp } from './ports.ts';
 import { configureScript, environmentLines, startScript, unitName } from './units.ts';
@@ -74,7 +74,7 @@ export async function redirectWorkers(
   async function whyCutOff(node: Node): Promise<string | undefined> {
     const login = hosts[node.id];
     if (login === undefined)
-      return before === undefined && isReady(node, 'worker')
+      return before === undefined && isReadyAs(node, 'worker')
         ? undefined
         : 'the context has no login for it';
     const there = setup.on(sshAddress(login));

@@ -6,7 +6,7 @@ import { realEnv } from '../../env.ts';
 import { CommandError } from '../command-error.ts';
 import { type Facts, STATE_DIR } from './facts.ts';
 import type { Host } from './host-network.ts';
-import { type HostSetup, isReady } from './host-setup.ts';
+import { type HostSetup, isReadyAs } from './host-setup.ts';
 import { readUnit } from './node-addresses.ts';
 import { restartToJoin, workingJoinAddress } from './redirect.ts';
 
@@ -17,7 +17,7 @@ export function isExpiredWorker({ identity, certificate, nowMs }: Facts): boolea
 }
 
 export const mustRejoin = (facts: Facts, node: Node): boolean =>
-  !isReady(node, 'worker') && isExpiredWorker(facts);
+  !isReadyAs(node, 'worker') && isExpiredWorker(facts);
 
 /** With any other key than its last one, the host would join as a second node, without its volumes (SET121). */
 export const isReplaced = ({ certificate }: Facts, node: Node): boolean =>

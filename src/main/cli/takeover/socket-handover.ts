@@ -19,7 +19,7 @@ import type { Node, Service } from '../../../shared/wire/gen/objects.ts';
 import type { ClusterSpec } from '../../../shared/wire/gen/specs.ts';
 import { CommandError } from '../command-error.ts';
 import { isKeptOnManagers } from './core/service-findings.ts';
-import { isRunning, type Workload } from './core/stopped-tasks.ts';
+import { isRunningReplica, type Workload } from './core/stopped-tasks.ts';
 import { type Journey, nameOf } from './journey.ts';
 import { someOf, workloadOf } from './tasks.ts';
 import { LABELS } from '../../../shared/model/labels/table.ts';
@@ -50,7 +50,7 @@ const namesOf = (services: readonly Service[]): string =>
 /** Jobs are left out: an update would run them again, and their next run gets the new socket anyway. */
 function toRestart({ services, tasks }: Workload, nodes: readonly Node[]): readonly Service[] {
   const nodeIds = new Set(nodes.filter(hasSkeinSocket).map(({ id }) => id));
-  const there = tasks.filter((task) => isRunning(task) && nodeIds.has(task.nodeId));
+  const there = tasks.filter((task) => isRunningReplica(task) && nodeIds.has(task.nodeId));
   const ids = new Set(there.map(({ serviceId }) => serviceId));
   return services.filter(
     (service) => ids.has(service.id) && wantsSkeinSocket(service) && !isJob(service.spec),
@@ -58,7 +58,7 @@ function toRestart({ services, tasks }: Workload, nodes: readonly Node[]): reado
 }
 
 function keptOnManagers({ services, tasks }: Workload, engines: readonly Node[]): Service[] {
-  const running = Map.groupBy(tasks.filter(isRunning), ({ serviceId }) => serviceId);
+  const running = Map.groupBy(tasks.filter(isRunningReplica), ({ serviceId }) => serviceId);
   return services.filter(wantsSkeinSocket).filter(({ id, spec }) =>
     isKeptOnManagers({
       constraints: spec.task.placement?.constraints ?? [],

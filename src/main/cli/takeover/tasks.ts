@@ -3,7 +3,7 @@ import type { Task } from '../../../shared/wire/gen/objects.ts';
 import { BRIEF } from '../../../shared/rpc/brief.ts';
 import type { Control } from '../../../shared/client/cluster.ts';
 import { slotName } from '../../../shared/client/task-order.ts';
-import { isRunning, stoppedTasks, type Workload } from './core/stopped-tasks.ts';
+import { isRunningReplica, stoppedTasks, type Workload } from './core/stopped-tasks.ts';
 
 const SHOWN_MAX = 10;
 
@@ -33,8 +33,8 @@ export async function outcomeOf(control: Control, before: Workload): Promise<Out
   // Tasks first: a task that a client's update has stopped is then never seen without that update.
   const { tasks } = await control.ListTasks({}, { metadata: BRIEF });
   const { services } = await control.ListServices({});
-  const running = new Set(tasks.filter(isRunning).map(({ id }) => id));
-  const ran = before.tasks.filter(isRunning);
+  const running = new Set(tasks.filter(isRunningReplica).map(({ id }) => id));
+  const ran = before.tasks.filter(isRunningReplica);
   const ended = ran.filter(({ id }) => !running.has(id)).map(slotName);
   const kept = `${ran.length - ended.length} of ${ran.length} tasks are still running`;
   const stopped = stoppedTasks(before, { services, tasks }).map(withReason);

@@ -20,7 +20,7 @@ import { NodeRole } from '../../../shared/wire/gen/types.ts';
 import { CommandError } from '../command-error.ts';
 import { findNode, theCluster } from '../../../shared/client/lookup.ts';
 import { removeCompanions } from './companions.ts';
-import { isRunning } from './core/stopped-tasks.ts';
+import { isRunningReplica } from './core/stopped-tasks.ts';
 import { type Journey, nameOf } from './journey.ts';
 import { lostFeatureNotes } from './notes.ts';
 import { announceHandback, planHandback, restartPending } from './socket-handover.ts';
@@ -90,7 +90,7 @@ async function refuseEvictions(journey: Journey, leftOut: readonly Node[]): Prom
     };
     const here = new Set(
       tasks
-        .filter((task) => task.nodeId === node.id && isRunning(task))
+        .filter((task) => task.nodeId === node.id && isRunningReplica(task))
         .map(({ serviceId }) => serviceId),
     );
     return services

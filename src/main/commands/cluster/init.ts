@@ -19,7 +19,7 @@ import {
 import { type Identity, inspectBootedHost, type Facts } from '../../cli/setup/facts.ts';
 import {
   HostSetup,
-  isReady,
+  isReadyAs,
   nodeById,
   readyAt,
   reasonOf,
@@ -189,7 +189,7 @@ export class ClusterInitCommand extends OutputCommand {
       const back = nodes.filter(
         (each) =>
           each.id !== node.id &&
-          isReady(each, 'worker') &&
+          isReadyAs(each, 'worker') &&
           peers.every((peer) => peer.node.id !== each.id),
       );
       const { addresses, closedPorts } = await showAndTest(setup, control, node, [

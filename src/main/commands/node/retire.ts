@@ -4,6 +4,7 @@ import type { Cluster } from '../../../shared/client/cluster.ts';
 import { nodeName } from '../../../shared/client/diagnosis/diagnosis.ts';
 import { findNode } from '../../../shared/client/lookup.ts';
 import { isEngineNode } from '../../../shared/model/nodes/engines.ts';
+import { isReady } from '../../../shared/model/states.ts';
 import { printable } from '../../../shared/restic/output.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import { argument } from '../../cli/flags/arguments.ts';
@@ -12,7 +13,6 @@ import { confirm, yesFlag } from '../../cli/confirm.ts';
 import { withCluster, withRemote } from '../../cli/connection.ts';
 import { accessWarnings } from '../../cli/hosts/key-access.ts';
 import { hostFlag, Locator } from '../../cli/hosts/locate.ts';
-import { isUp } from '../../cli/hosts/readiness.ts';
 import {
   drainObstacles,
   remainingManagers,
@@ -134,7 +134,7 @@ async function hostOf(
       node,
       `Docker Engine is not running on ${found.address.text}, so its volumes cannot be deleted; start it, or omit --delete-data`,
     );
-  if (!isUp(node) && !found.hasLeft && activeUnits.length === 0) {
+  if (!isReady(node) && !found.hasLeft && activeUnits.length === 0) {
     throw retireRefusal(
       node,
       `Skein is not running on ${found.address.text}, so it cannot stop its tasks; start it, or add --no-uninstall`,
@@ -150,7 +150,7 @@ async function otherManager(
   locator: Locator,
 ): Promise<{ readonly node: Node; readonly address: SshAddress }> {
   const causes: string[] = [];
-  for (const node of managers.filter((each) => isUp(each) && !isEngineNode(each))) {
+  for (const node of managers.filter((each) => isReady(each) && !isEngineNode(each))) {
     const found = await locator.find(node);
     if (found.address !== undefined) return { node, address: found.address };
     causes.push(`${nodeName(node)}: ${found.why}`);

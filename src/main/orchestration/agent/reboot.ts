@@ -34,7 +34,7 @@ const nameOf = ({ serviceAnnotations: { name }, slot }: Task): string =>
 const isToRun = ({ desiredState }: Task): boolean =>
   desiredState === TaskState.RUNNING || desiredState === TaskState.COMPLETE;
 
-const hasFinished = ({ status, jobIteration, spec }: Task): boolean => {
+const hasRunToEnd = ({ status, jobIteration, spec }: Task): boolean => {
   const { ANY } = RestartPolicyRestartCondition;
   const runsToEnd = jobIteration !== undefined || (spec.restart?.condition ?? ANY) !== ANY;
   return runsToEnd && status.state === TaskState.COMPLETE;
@@ -95,7 +95,7 @@ export class Reboot {
   /** The tasks that should run on this node and do not, each as its name and the cause. */
   stoppedTasks(): string[] {
     return this.#tasks()
-      .filter((task) => isToRun(task) && !hasFinished(task))
+      .filter((task) => isToRun(task) && !hasRunToEnd(task))
       .flatMap((task) => {
         const cause = this.#whyStopped(task);
         return cause === '' ? [] : `${nameOf(task)} (${cause})`;
@@ -138,7 +138,7 @@ export class Reboot {
   #logPlan(): void {
     const { log } = this.#options;
     for (const task of this.#tasks()) {
-      if (!this.taskIds.has(task.id) || !isToRun(task) || hasFinished(task)) continue;
+      if (!this.taskIds.has(task.id) || !isToRun(task) || hasRunToEnd(task)) continue;
       const fields = { task: nameOf(task), taskId: task.id };
       const reason = this.#obstacleOf(task);
       if (reason !== undefined) {

@@ -1,5 +1,5 @@
 /** Which nodes are down, for code that counts many tasks. */
-import { isNodeDown } from '../../../shared/model/tasks/task-condition.ts';
+import { isNodeOrEngineDown } from '../../../shared/model/tasks/task-condition.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import type { TaskRow, View } from '../../cluster/store/view.ts';
 
@@ -16,7 +16,7 @@ export function downNodes({ nodes }: View): DownNodeOf {
   const known = judged.getOrInsertComputed(nodes.edition, () => new Map());
   const read = (id: string): Node | undefined => {
     const node = nodes.get(id);
-    return isNodeDown(node) ? node : undefined;
+    return isNodeOrEngineDown(node) ? node : undefined;
   };
   return ({ nodeId }) => known.getOrInsertComputed(nodeId, read);
 }

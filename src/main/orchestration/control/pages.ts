@@ -56,13 +56,13 @@ function servicePage(view: View, { stack, filter, offset }: ListServicePageReque
   return { services, offset: paging.offset, matching: paging.total, total: all.length };
 }
 
-const isHistory = ({ desiredState, state }: TaskRow): boolean =>
+const isRowOver = ({ desiredState, state }: TaskRow): boolean =>
   isOver({ desiredState, status: { state } });
 
 function taskPage(view: View, { serviceId, offset }: ListTaskPageRequest) {
   if (serviceId === '') throw invalidArgument('the service ID is empty');
   const { current = [], history = [] } = Object.groupBy(view.tasks.byService(serviceId), (row) =>
-    isHistory(row) ? 'history' : 'current',
+    isRowOver(row) ? 'history' : 'current',
   );
   current.sort(
     (a, b) => a.slot - b.slot || byAlphabet(a.nodeId, b.nodeId) || b.createdAtMs - a.createdAtMs,

@@ -1,6 +1,7 @@
 /** The `Operator` calls that plan a rebalancing and begin one move. */
 import { awaitsOthers, NODE_MESSAGE } from '../../../shared/model/nodes/node-status.ts';
 import { MOVES_MAX } from '../../../shared/model/placement/rebalance.ts';
+import { isWanted } from '../../../shared/model/states.ts';
 import { Code, RpcError } from '../../../shared/rpc/errors.ts';
 import { failedPrecondition, found, invalidArgument } from '../../../shared/rpc/refusals.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
@@ -13,7 +14,6 @@ import type {
 import { beginMove, checkMove } from '../leader/rebalance/begin.ts';
 import { planRebalance } from '../leader/rebalance/planning.ts';
 import { movedFromOf } from '../leader/services/core/move.ts';
-import { isWanted } from '../leader/services/core/tasks.ts';
 import type { View } from '../../cluster/store/view.ts';
 import type { ControlContext } from './context.ts';
 
@@ -69,10 +69,10 @@ const begunBefore = (view: View, { taskId, nodeId }: MoveTaskRequest): string | 
 
 /** Nodes that have not reached a new leader yet would look as if they could take no tasks. */
 function refuseWhileReconnecting(nodes: Iterable<Node>): void {
-  if (Iterator.from(nodes).some(isReconnecting)) {
+  if (Iterator.from(nodes).some(isSettlingAfterElection)) {
     throw new RpcError(Code.UNAVAILABLE, 'nodes are still reconnecting to the leader; try again');
   }
 }
 
-const isReconnecting = (node: Node): boolean =>
+const isSettlingAfterElection = (node: Node): boolean =>
   node.status.message === NODE_MESSAGE.leaderChange || awaitsOthers(node);

@@ -1,6 +1,7 @@
 /** Decides, for one term, which of the hosts with a node's certificate is that node. */
 import { nodeNames } from '../../../shared/client/diagnosis/diagnosis.ts';
 import { completeCopiesOf } from '../../../shared/model/data/volume-moves.ts';
+import { isAlive } from '../../../shared/model/states.ts';
 import { Code, RpcError } from '../../../shared/rpc/errors.ts';
 import { failedPrecondition } from '../../../shared/rpc/refusals.ts';
 import {
@@ -17,7 +18,6 @@ import { DISK_RECORDS, diskRecordId } from '../../cluster/store/disk-records.ts'
 import type { Store } from '../../cluster/store/transaction.ts';
 import type { View } from '../../cluster/store/view.ts';
 import { stateIdOf } from '../../workloads/volumes/backup-state.ts';
-import { isUp } from '../../workloads/volumes/moves/wishes.ts';
 import { settingsOf, volumeRecords } from '../../workloads/volumes/stored.ts';
 import {
   afterAcceptance,
@@ -67,7 +67,9 @@ function standbyWarning(view: View, nodeId: string): string {
   if (records.length === 0) return '';
   const names = records.map(({ name }) => name);
   // A failover is refused while all its standbys are down.
-  const down = new Set(records.map(standbysOf).flatMap((nodes) => (nodes.some(isUp) ? [] : nodes)));
+  const down = new Set(
+    records.map(standbysOf).flatMap((nodes) => (nodes.some(isAlive) ? [] : nodes)),
+  );
   const first =
     down.size === 0
       ? 'First'

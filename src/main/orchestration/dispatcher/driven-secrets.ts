@@ -36,7 +36,7 @@ export type Given = {
 
 export const NOTHING_GIVEN: Given = { secrets: [], dropped: [] };
 
-const isOver = (row: TaskRow | undefined): boolean =>
+const isEndedOrDeleted = (row: TaskRow | undefined): boolean =>
   row === undefined || row.state > TaskState.RUNNING;
 
 export class DrivenSecrets {
@@ -63,7 +63,7 @@ export class DrivenSecrets {
 
   #wantsOf(view: View, taskId: string): readonly Want[] {
     const row = view.tasks.get(taskId);
-    if (row === undefined || isOver(row) || this.#own.has(taskId)) return [];
+    if (row === undefined || isEndedOrDeleted(row) || this.#own.has(taskId)) return [];
     const secrets = dependenciesOf(row)
       .filter(({ kind, id }) => kind === 'secret' && this.#kept.has(id))
       .flatMap(({ id }) => view.secrets.get(id) ?? []);
@@ -77,7 +77,7 @@ export class DrivenSecrets {
   drop(view: View): readonly string[] {
     const dropped: string[] = [];
     for (const [taskId, ids] of this.#own) {
-      if (!isOver(view.tasks.get(taskId))) continue;
+      if (!isEndedOrDeleted(view.tasks.get(taskId))) continue;
       dropped.push(...ids);
       this.#own.delete(taskId);
     }

@@ -71,11 +71,11 @@ export class AddressChanges {
     const hasReceived = ({ id, status, meta }: Node): boolean =>
       hasSession(id) ?? (status.state === NodeStatusState.READY && meta.version.index > first);
     // One that was missed only since then may be pausing between two attempts.
-    const isGone = ({ status, meta }: Node): boolean =>
+    const isExcused = ({ status, meta }: Node): boolean =>
       status.state === NodeStatusState.DOWN &&
       (meta.version.index <= first || status.message === NODE_MESSAGE.departed);
     return nodes()
-      .filter((node) => !this.#addresses.has(node.id) && !isGone(node))
+      .filter((node) => !this.#addresses.has(node.id) && !isExcused(node))
       .filter((node) => first === Infinity || !hasReceived(node))
       .map(({ id }) => id);
   }

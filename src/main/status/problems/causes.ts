@@ -1,11 +1,12 @@
 /** Puts a symptom under its cause: a down node that its object needs, or a down service in its `depends_on` (PRB26). */
 import { needsOf } from '../../../shared/model/depends-on.ts';
 import { classOf, isCrash, problemKey } from '../../../shared/model/monitoring/problems.ts';
+import { hasEnded } from '../../../shared/model/states.ts';
 import { isServing } from '../../../shared/model/tasks/task-condition.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import type { Problem } from '../../../shared/wire/gen/problems.ts';
 import type { TaskRow, View } from '../../cluster/store/view.ts';
-import { hasEnded, newestFirst } from '../../orchestration/leader/services/core/tasks.ts';
+import { newestFirst } from '../../orchestration/leader/services/core/tasks.ts';
 import { volumeRecords } from '../../workloads/volumes/stored.ts';
 
 /** Whether the task is the current one of its slot, or the one that the current one replaces. */

@@ -7,12 +7,12 @@ import {
   storedImageOf,
   storedImageReference,
 } from '../../../shared/model/images/stored-images.ts';
+import { hasEnded } from '../../../shared/model/states.ts';
 import { ImageRecord } from '../../../shared/wire/gen/images.ts';
 import type { Task } from '../../../shared/wire/gen/objects.ts';
 import type { TaskSpec } from '../../../shared/wire/gen/specs.ts';
-import { TaskState } from '../../../shared/wire/gen/types.ts';
 import { RecordKind } from '../../cluster/store/record-kind.ts';
-import type { TaskRow, View } from '../../cluster/store/view.ts';
+import type { View } from '../../cluster/store/view.ts';
 import { RELEASE } from '../releases/stored.ts';
 
 export const IMAGES = new RecordKind('image', ImageRecord, ({ digest }) => digest);
@@ -33,8 +33,6 @@ export function blobsOf(records: readonly Pick<ImageRecord, 'platforms'>[]): Blo
 
 export const digestsOf = (blobs: readonly Blob[]): string[] => blobs.map(({ digest }) => digest);
 
-const isLive = ({ state }: TaskRow): boolean => state <= TaskState.RUNNING;
-
 /** By image digest, the names of the services whose spec, previous spec, releases or live tasks name it. */
 export function imageUsers(view: View): ReadonlyMap<string, ReadonlySet<string>> {
   const users = new Map<string, Set<string>>();
@@ -52,7 +50,7 @@ export function imageUsers(view: View): ReadonlyMap<string, ReadonlySet<string>>
     if (digest !== undefined) users.getOrInsertComputed(digest, () => new Set()).add(name);
   }
   for (const row of view.tasks.all()) {
-    const shared = isLive(row) ? row.shared() : undefined;
+    const shared = hasEnded(row) ? undefined : row.shared();
     if (shared === undefined || seen.has(shared.spec)) continue;
     seen.add(shared.spec);
     note(shared.spec, shared.serviceAnnotations.name);
@@ -66,7 +64,7 @@ export function imagesOfNode(
   nodeId: string,
   coming: readonly Task[] = [],
 ): ImageRecord[] {
-  const rows = view.tasks.byNode(nodeId).filter(isLive);
+  const rows = view.tasks.byNode(nodeId).filter((row) => !hasEnded(row));
   const specs = new Set([...rows.map((row) => row.shared()), ...coming].map(({ spec }) => spec));
   const digests = new Set([...specs].flatMap((spec) => storedImageOf(spec)?.digest ?? []));
   return [...digests].flatMap((digest) => IMAGES.find(view, digest)[0]?.value ?? []);

@@ -5,6 +5,7 @@ import type { ExecutorChoice } from '../../../shared/lanes/tasks.ts';
 import { loggedTaskOf } from '../../../shared/client/logs/logged-task.ts';
 import { storesLogs } from '../../../shared/model/monitoring/log-store.ts';
 import { taskName } from '../../../shared/model/names.ts';
+import { hasEnded } from '../../../shared/model/states.ts';
 import { Task } from '../../../shared/wire/gen/objects.ts';
 import { TaskState, type TaskStatus } from '../../../shared/wire/gen/types.ts';
 import type { Telemetry } from './thread.ts';
@@ -14,9 +15,7 @@ export type RecordedExecutor = Exclude<ExecutorChoice, { kind: 'simulated' }>;
 /** Where tasks run: in containers, or in processes with a directory each. */
 type Runtime = { readonly kind: 'docker' } | Extract<ExecutorChoice, { kind: 'process' }>;
 
-const hasEnded = ({ state }: TaskStatus): boolean => state > TaskState.RUNNING;
-
-const mayHaveStarted = ({ state }: TaskStatus): boolean =>
+const mayHaveLogs = ({ state }: TaskStatus): boolean =>
   state >= TaskState.STARTING && state !== TaskState.REJECTED;
 
 export class AssignedTasks {
@@ -46,7 +45,7 @@ export class AssignedTasks {
   update(taskId: string, status: TaskStatus, stored: () => Uint8Array | undefined): void {
     if (this.#rebooted.has(taskId) && !hasEnded(status)) return;
     const known = this.#telemetry.task(taskId);
-    const bytes = known === undefined && mayHaveStarted(status) ? stored() : undefined;
+    const bytes = known === undefined && mayHaveLogs(status) ? stored() : undefined;
     const task = known ?? (bytes && this.#recorded(Task.decode(bytes), status));
     if (task === undefined) return;
     if (this.#awaitsRunning && status.state === TaskState.STARTING) this.#telemetry.hold(task);
@@ -61,7 +60,7 @@ export class AssignedTasks {
   }
 
   #recorded(task: Task, status: TaskStatus): RecordedTask | undefined {
-    if (!mayHaveStarted(status) || task.spec.runtime?.case !== 'container') return undefined;
+    if (!mayHaveLogs(status) || task.spec.runtime?.case !== 'container') return undefined;
     const { nodeId: _, ...names } = loggedTaskOf(task);
     return {
       ...names,

@@ -15,10 +15,11 @@ import {
   MODE_LABEL,
   parseMode,
 } from '../../../shared/model/data/volumes.ts';
+import { isKept } from '../../../shared/model/states.ts';
 import { stackOf } from '../../../shared/stack/labels.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import type { TaskSpec } from '../../../shared/wire/gen/specs.ts';
-import { type Mount, TaskState } from '../../../shared/wire/gen/types.ts';
+import type { Mount } from '../../../shared/wire/gen/types.ts';
 import { VolumeMode, type VolumeRecord } from '../../../shared/wire/gen/volume_records.ts';
 import type { Stored } from '../../cluster/store/record-kind.ts';
 import type { TaskRow, View } from '../../cluster/store/view.ts';
@@ -119,8 +120,6 @@ function bindingOf(
 const userSlotOf = ({ users }: VolumeRecord, { spec }: Service): number | undefined =>
   users.find(({ service }) => service === spec.annotations.name)?.slot;
 
-const exists = (row: TaskRow): boolean => row.desiredState < TaskState.REMOVE;
-
 /** Undefined for a service that had several replicas before it had a record. */
 function holderOf(
   view: View,
@@ -131,7 +130,7 @@ function holderOf(
   const { mode } = service.spec;
   if (mode?.case !== 'replicated') return undefined;
   const kept = own && userSlotOf(own, service);
-  if (kept !== undefined && view.tasks.bySlot(service.id, kept).some(exists)) return kept;
+  if (kept !== undefined && view.tasks.bySlot(service.id, kept).some(isKept)) return kept;
   if (mode.value.replicas <= 1n) return slot;
   return own === undefined ? undefined : 1;
 }
@@ -175,7 +174,7 @@ export function holderSlotsOf(view: View, service: Service): ReadonlySet<number>
   });
   // Of the replicas with anonymous volumes, the first one stays, as under Compose.
   const first = keptSlotsOf(view, service).find((slot) =>
-    view.tasks.bySlot(service.id, slot).some(exists),
+    view.tasks.bySlot(service.id, slot).some(isKept),
   );
   return new Set(slots.length === 0 && first !== undefined ? [first] : slots);
 }

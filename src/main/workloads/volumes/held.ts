@@ -1,6 +1,7 @@
 /** The volumes and changed files whose data the cluster loses together with a node (VAPI7). */
 import { completeCopiesOf } from '../../../shared/model/data/volume-moves.ts';
 import { isSticky } from '../../../shared/model/data/volumes.ts';
+import { isAlive } from '../../../shared/model/states.ts';
 import { printable } from '../../../shared/restic/output.ts';
 import {
   type SetAsideData,
@@ -10,7 +11,6 @@ import {
 import type { Transaction } from '../../cluster/store/transaction.ts';
 import type { View } from '../../cluster/store/view.ts';
 import { nodesOfMachine } from './machines.ts';
-import { isUp } from './moves/wishes.ts';
 import { fileTiesOf } from './node-data/file-copies.ts';
 import { placeOf, volumeDiscards, volumeRecords } from './stored.ts';
 
@@ -31,7 +31,9 @@ function heldVolumes(view: View, nodeId: string): readonly string[] {
           home?.nodeId === nodeId && isSticky(mode) && state === VolumeRecordState.BOUND,
       )
       // A node that is up can hand over its data without loss, so its copies do not count.
-      .filter((record) => isUp(view.nodes.get(nodeId)) || !hasCopyElsewhere(view, record, nodeId))
+      .filter(
+        (record) => isAlive(view.nodes.get(nodeId)) || !hasCopyElsewhere(view, record, nodeId),
+      )
       .map(({ name }) => name)
       .toSorted()
   );

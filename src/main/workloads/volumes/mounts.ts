@@ -7,6 +7,7 @@ import type { TaskRow, View } from '../../cluster/store/view.ts';
 import { keptMountsOf, volumeMountsOf, keptSlotsOf } from './node-data/kept-volumes.ts';
 import { claimantOfSlot } from '../../../shared/model/data/data.ts';
 import { concurrencyOf } from '../../../shared/model/data/data-sharing.ts';
+import { isLiveReplica } from '../../../shared/model/states.ts';
 
 export type ServiceMount = {
   readonly service: Service;
@@ -16,9 +17,6 @@ export type ServiceMount = {
   /** Whether every node or task has a volume of its own because of the name. */
   readonly isNamedPerNode: boolean;
 };
-
-const isWanted = ({ desiredState, state }: TaskRow): boolean =>
-  desiredState <= TaskState.RUNNING && state <= TaskState.RUNNING;
 
 /** The slots in use, or the first slot while the service has no tasks. */
 function slotsOf(view: View, { id }: Service): readonly number[] {
@@ -72,6 +70,7 @@ export function placedTasks(view: View, services: readonly string[], name: strin
       return id === undefined ? [] : view.tasks.byService(id);
     })
     .filter(
-      (task) => task.nodeId !== '' && isWanted(task) && taskMounts(view, task, name).length > 0,
+      (task) =>
+        task.nodeId !== '' && isLiveReplica(task) && taskMounts(view, task, name).length > 0,
     );
 }

@@ -31,11 +31,11 @@ import { believeMarkers, isGone } from './markers.ts';
 import { engineOutageOf, outageMessage } from '../../../shared/model/nodes/engine-outage.ts';
 import { failedPrecondition } from '../../../shared/rpc/refusals.ts';
 import { nodesOfMachine } from './machines.ts';
-import { isUp } from './moves/wishes.ts';
 import { hasRemovedData, removedData, reviewRemovedData } from './removed-data.ts';
 import { placeOf, volumeRecords } from './stored.ts';
 import { noteReport } from './unconfirmed.ts';
 import { deepEqual } from '../../../shared/kit/deep-equal.ts';
+import { isAlive } from '../../../shared/model/states.ts';
 import { REPORTED_CONTAINERS_MAX } from '../../../shared/stack/foreign-data.ts';
 
 /** How long a node has to complete an order. It retries for 30 s while the volume is in use. */
@@ -219,10 +219,10 @@ export class NodeVolumes implements VolumeInventory {
    */
   async requireAdopter(nodeId: string, data: string): Promise<void> {
     const machine = this.#store.view((view) => nodesOfMachine(view, nodeId));
-    const node = machine.find(isUp) ?? machine[0];
+    const node = machine.find(isAlive) ?? machine[0];
     if (node === undefined) return;
     const { hostname } = placeOf(node);
-    let cause = isUp(node) ? '' : 'the node is down';
+    let cause = isAlive(node) ? '' : 'the node is down';
     const outage = engineOutageOf(node.description);
     if (cause === '' && outage !== undefined) cause = outageMessage(outage);
     if (cause === '' && isAsked(node))

@@ -31,7 +31,7 @@ import type { TaskRow, View } from '../../cluster/store/view.ts';
 import { isSameMachine, nodesOfMachine } from './machines.ts';
 import { placedTasks, type ServiceMount, serviceMounts, taskMounts } from './mounts.ts';
 import { standbyDirectories, withLastCopyKept } from './moves/transitions.ts';
-import { isLost } from './moves/wishes.ts';
+import { isVolumeLost } from './moves/wishes.ts';
 import { discard } from './moves/write.ts';
 import {
   placeOf,
@@ -190,7 +190,7 @@ export function stopElsewhere(tx: Transaction, record: VolumeRecord, nodeId: str
 }
 
 const givenUp = (view: View, record: VolumeRecord): VolumeRecord => ({
-  ...(isLost(view, record) ? withLastCopyKept(record) : record),
+  ...(isVolumeLost(view, record) ? withLastCopyKept(record) : record),
   unconfirmed: undefined,
   superseded: undefined,
   refilledAt: undefined,
@@ -224,7 +224,7 @@ export function adopt(tx: Transaction, recordId: string, nodeId: string, nowMs: 
   stopElsewhere(tx, record, nodeId);
 }
 
-const isUsable = ({ status, spec }: Node): boolean =>
+const isAliveAndUndrained = ({ status, spec }: Node): boolean =>
   status.state !== NodeStatusState.DOWN && spec.availability !== NodeSpecAvailability.DRAIN;
 
 /** Gives up the record's data, so that the next task starts on any node. */
@@ -232,7 +232,10 @@ export function reset(tx: Transaction, recordId: string, nowMs: number): void {
   const record = recordOf(tx, recordId);
   const { name, home, state } = record;
   if (home === undefined) return;
-  if (state !== VolumeRecordState.MISSING && nodesOfMachine(tx, home.nodeId).some(isUsable)) {
+  if (
+    state !== VolumeRecordState.MISSING &&
+    nodesOfMachine(tx, home.nodeId).some(isAliveAndUndrained)
+  ) {
     throw refused(
       `cannot reset volume ${name}: its data is on node ${hostnameOf(tx, home.nodeId)}, which is ` +
         `available. To delete the data, remove the services that mount it and run "skein volume rm ${name}"`,
@@ -291,7 +294,7 @@ export function removeSetAside(
 
 /** Whether an operation keeps the volume from being removed. */
 export const isBusy = (view: View, record: VolumeRecord): boolean =>
-  record.operation !== undefined && !isLost(view, record);
+  record.operation !== undefined && !isVolumeLost(view, record);
 
 /** Removes a record with its copies, and its policy unless another volume needs that. Returns the record. */
 export function remove(tx: Transaction, recordId: string, newId: () => string): VolumeRecord {

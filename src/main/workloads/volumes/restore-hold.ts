@@ -13,7 +13,7 @@ import { settingsOf, volumeRecords } from './stored.ts';
 import type { StackLockHolder } from '../../../shared/wire/gen/releases.ts';
 import { isRestore } from '../../../shared/model/backups/volume-rewinds.ts';
 import { isStuck } from './moves/begin.ts';
-import { isLost } from './moves/wishes.ts';
+import { isVolumeLost } from './moves/wishes.ts';
 import { liveLock } from '../releases/locks.ts';
 import { millisOf, secondText } from '../../../shared/model/time.ts';
 import { failedPrecondition } from '../../../shared/rpc/refusals.ts';
@@ -92,7 +92,7 @@ export function refuseDuringDeploy(
 ): void {
   const stack = owningStackOf(view, value);
   const holder = liveLock(view, stack, nowMs)?.holder;
-  if (holder === undefined || value.state !== VolumeRecordState.BOUND || isLost(view, value))
+  if (holder === undefined || value.state !== VolumeRecordState.BOUND || isVolumeLost(view, value))
     return;
   throw failedPrecondition(
     `cannot ${verb} volume ${value.name}: the ${holder.action} of stack ${stack} that ${holder.author || 'another client'} ` +

@@ -3,6 +3,7 @@ import { nodeNames } from '../../../shared/client/diagnosis/diagnosis.ts';
 import { ANONYMOUS } from '../../../shared/model/data/node-data.ts';
 import { operationTitle } from '../../../shared/model/data/volume-moves.ts';
 import { isEngineNode, reportsVolumes } from '../../../shared/model/nodes/engines.ts';
+import { isAlive } from '../../../shared/model/states.ts';
 import { durationMs } from '../../../shared/model/time.ts';
 import { failedPrecondition, required } from '../../../shared/rpc/refusals.ts';
 import { ofStack, stackOf } from '../../../shared/stack/labels.ts';
@@ -18,7 +19,6 @@ import { removeUnused, unusedImagesOf } from '../images/retention.ts';
 import { backupStates } from './backup-state.ts';
 import { dropDeclarationsOf } from './declarations.ts';
 import { deleteOn, type DeletionContext, removeRecord } from './deletion.ts';
-import { isUp } from './moves/wishes.ts';
 import { forgetFormerFilesOf } from './node-data/former-files.ts';
 import { bindRecords } from './node-data/stored.ts';
 import { isBusy } from './operations.ts';
@@ -95,7 +95,7 @@ class StackRemoval {
         `cannot check ${nodeNames(engines)} for volumes of which each node has its own`,
       );
     for (const node of nodes.filter(reportsVolumes)) {
-      const cause = isUp(node) ? 'has not reported its volumes yet' : 'is down';
+      const cause = isAlive(node) ? 'has not reported its volumes yet' : 'is down';
       this.#left.push(`any volumes on node ${placeOf(node).hostname}: the node ${cause}`);
     }
   }
@@ -114,7 +114,9 @@ class StackRemoval {
   async #awaitTasks(): Promise<void> {
     const stopping = (view: View) =>
       [...view.tasks.all()]
-        .filter(({ state, nodeId }) => state <= TaskState.RUNNING && isUp(view.nodes.get(nodeId)))
+        .filter(
+          ({ state, nodeId }) => state <= TaskState.RUNNING && isAlive(view.nodes.get(nodeId)),
+        )
         .map((row) => row.shared())
         .filter(
           ({ serviceAnnotations: annotations }) =>
@@ -199,10 +201,10 @@ class StackRemoval {
         const node = value.stack === this.#stack ? view.nodes.get(value.nodeId) : undefined;
         return node === undefined ? [] : { name: value.name, node };
       });
-    await this.#until((view) => copies(view).every(({ node }) => !isUp(node)), WAIT_MS);
+    await this.#until((view) => copies(view).every(({ node }) => !isAlive(node)), WAIT_MS);
     for (const { name, node } of this.#context.store.view(copies)) {
       const where = `a copy of volume ${name} on node ${placeOf(node).hostname}`;
-      this.#left.push(`${where}: the node ${isUp(node) ? 'has not deleted it yet' : 'is down'}`);
+      this.#left.push(`${where}: the node ${isAlive(node) ? 'has not deleted it yet' : 'is down'}`);
     }
   }
 }

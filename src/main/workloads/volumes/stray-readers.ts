@@ -3,6 +3,7 @@ import { keepsReplicasApart } from '../../../shared/model/data/data-sharing.ts';
 import { originOf } from '../../../shared/model/data/sent-archives.ts';
 import { isSticky } from '../../../shared/model/data/volumes.ts';
 import { constraintTest } from '../../../shared/model/placement/constraints.ts';
+import { isAlive } from '../../../shared/model/states.ts';
 import { declaringStackOf } from '../../../shared/stack/labels.ts';
 import type { Node, Service } from '../../../shared/wire/gen/objects.ts';
 import { UpdateStatusUpdateState } from '../../../shared/wire/gen/types.ts';
@@ -11,7 +12,6 @@ import type { NamedVolume, ReportedVolume } from '../../../shared/wire/gen/volum
 import type { TaskRow, View } from '../../cluster/store/view.ts';
 import { isSameMachine } from './machines.ts';
 import { placedTasks, type ServiceMount, taskMounts } from './mounts.ts';
-import { isUp } from './moves/wishes.ts';
 import { volumeRecords } from './stored.ts';
 
 type Reports = ReadonlyMap<string, ReportedVolume>;
@@ -70,7 +70,7 @@ export function strayReaders(
     const isNamesake = record === undefined ? report?.size?.bytes === 0 : report !== undefined;
     return (
       isNamesake &&
-      isUp(view.nodes.get(task.nodeId)) &&
+      isAlive(view.nodes.get(task.nodeId)) &&
       taskMounts(view, task, name).every(({ readonly }) => readonly) &&
       !homes.some((id) => isSameMachine(view, id, task.nodeId))
     );

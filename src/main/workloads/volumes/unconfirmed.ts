@@ -25,7 +25,7 @@ import { isSameMachine } from './machines.ts';
 import { isGone } from './markers.ts';
 import { placedTasks } from './mounts.ts';
 import { callOff, volumeOf } from './moves/begin.ts';
-import { isLost } from './moves/wishes.ts';
+import { isVolumeLost } from './moves/wishes.ts';
 import { shutDown, usersOf } from './operations.ts';
 import { placeOf, volumeRecords } from './stored.ts';
 import { restoreAdvice } from '../../../shared/model/data/restore-advice.ts';
@@ -133,13 +133,18 @@ export function confirmPlace(tx: Transaction, id: string): void {
   const record = volumeOf(tx, id).value;
   const { name, home, mode, unconfirmed } = record;
   const restore = (): string => restoreAdvice(record, knownVolumes(tx)).text;
-  if (unconfirmed !== undefined && home !== undefined && !isSticky(mode) && isLost(tx, record)) {
+  if (
+    unconfirmed !== undefined &&
+    home !== undefined &&
+    !isSticky(mode) &&
+    isVolumeLost(tx, record)
+  ) {
     throw failedPrecondition(
       `cannot confirm volume ${name}: its data on node ${home.hostname} is missing or unreachable, so its task ` +
         `would start without it. Run ${restore()}, "skein volume adopt ${name} NODE" or "skein volume reset ${name}"`,
     );
   }
-  if (isAbsentAtHome(record) && !isLost(tx, record)) {
+  if (isAbsentAtHome(record) && !isVolumeLost(tx, record)) {
     throw failedPrecondition(
       `cannot confirm volume ${name}: node ${home?.hostname ?? ''} does not have it. Start the nodes that ` +
         `have not reported, or run ${restore()}`,

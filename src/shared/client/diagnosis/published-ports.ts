@@ -7,13 +7,14 @@ import { hostIdOf } from '../../model/nodes/plugins.ts';
 import { addressesOf, isWildcard, portOptionsOf } from '../../model/networks/port-options.ts';
 import type { Node, Service } from '../../wire/gen/objects.ts';
 import type { NodePorts, PortState } from '../../wire/gen/routes.ts';
-import { NodeStatusState, type PortConfig, PortConfigPublishMode } from '../../wire/gen/types.ts';
+import { type PortConfig, PortConfigPublishMode } from '../../wire/gen/types.ts';
 import { Code, hasCode } from '../../rpc/errors.ts';
 import { BRIEF } from '../../rpc/brief.ts';
 import type { Cluster } from '../cluster.ts';
 import { portText } from '../../spec/syntax/ports.ts';
 import { type Diagnosis, nodeName, serviceObject, skeinCommand } from './diagnosis.ts';
 import { Changes } from '../changes.ts';
+import { isReady } from '../../model/states.ts';
 
 /** How long a port that was just published may take until a node answers on it. */
 const OPEN_MS = 10_000;
@@ -49,8 +50,6 @@ const pluginsOf = ({
   description,
 }: Node): readonly { readonly type: string; readonly name: string }[] =>
   description?.engine?.plugins ?? [];
-
-const isReady = ({ status }: Node): boolean => status.state === NodeStatusState.READY;
 
 const hasMesh = (node: Node): boolean => pluginsOf(node).some(({ type }) => type === MESH_PLUGIN);
 

@@ -13,8 +13,8 @@ import { timestampOf } from '../../model/time.ts';
 import { Code, hasCode, RpcError } from '../../rpc/errors.ts';
 import type { SearchLogsRequest } from '../../wire/gen/log_store.ts';
 import { LogStream } from '../../wire/gen/logbroker.ts';
-import type { Node, Task } from '../../wire/gen/objects.ts';
-import { NodeStatusState, TaskState } from '../../wire/gen/types.ts';
+import type { Task } from '../../wire/gen/objects.ts';
+import { TaskState } from '../../wire/gen/types.ts';
 import type { Cluster } from '../cluster.ts';
 import { type Line, wholeLines } from '../logs/log-lines.ts';
 import { loggedTaskOf } from '../logs/logged-task.ts';
@@ -22,12 +22,10 @@ import { LogReader } from '../logs/logs.ts';
 import { sortedPast } from '../logs/sorted-past.ts';
 import { nodeNameIn, type Scope } from './scope.ts';
 import type { FeedOptions } from './store-feed.ts';
+import { isDown } from '../../model/states.ts';
 
 /** Longer than for a store: an engine sends nothing while it reads up to `since`. */
 const SILENCE_MS = 5000;
-
-export const isDown = (node: Node | undefined): boolean =>
-  node?.status.state === NodeStatusState.DOWN;
 
 export type BrokerFeedOptions = FeedOptions & {
   readonly scope: Scope;

@@ -1,7 +1,7 @@
 /** Reads what `Convergence` needs to judge services. */
 import { engineOutageOf, outageMessage } from '../../model/nodes/engine-outage.ts';
 import type { Reports } from '../../model/services/databases.ts';
-import { isNodeDown, isUp } from '../../model/tasks/task-condition.ts';
+import { isNodeOrEngineDown, isUp } from '../../model/tasks/task-condition.ts';
 import { BRIEF } from '../../rpc/brief.ts';
 import type { Node } from '../../wire/gen/objects.ts';
 import { NodeSpecAvailability } from '../../wire/gen/specs.ts';
@@ -68,7 +68,9 @@ async function observeBatch(
   const diagnose = await taskDiagnoser(control, tasks, nodes);
   const paused = nodes.filter(({ spec }) => spec.availability === NodeSpecAvailability.PAUSE);
   const pausedNodes = new Set(paused.map(({ id }) => id));
-  const downNodes = new Map(nodes.filter(isNodeDown).map((node) => [node.id, whyDown(node)]));
+  const downNodes = new Map(
+    nodes.filter(isNodeOrEngineDown).map((node) => [node.id, whyDown(node)]),
+  );
   const nodeNames = new Map(nodes.map((node) => [node.id, nodeName(node)]));
   const upToDate = new Set(current.tasks.map((task) => task.id));
   const tasksOf = Map.groupBy(tasks, ({ serviceId }) => serviceId);

@@ -2,6 +2,7 @@
 import { isAbandoned } from '../../model/services/job-runs.ts';
 import { runOutcome } from '../../model/services/run-outcome.ts';
 import { scheduleOf } from '../../model/services/schedule.ts';
+import { hasFailed } from '../../model/states.ts';
 import { isStopped } from '../../model/stopped.ts';
 import { taskCondition } from '../../model/tasks/task-condition.ts';
 import { millisOf } from '../../model/time.ts';
@@ -39,8 +40,6 @@ export function completionsOf({ spec: { mode } }: Service, status: Status): numb
 const runOf = ({ jobIteration, specVersion }: Task): number =>
   (jobIteration ?? specVersion)?.index ?? 0;
 const reportedMs = ({ status }: Task): number => millisOf(status.timestamp);
-const hasFailed = ({ status: { state } }: Task): boolean =>
-  state === TaskState.FAILED || state === TaskState.REJECTED;
 
 const latest = (tasks: readonly Task[], key: (task: Task) => number): Task | undefined =>
   tasks.reduce<Task | undefined>(

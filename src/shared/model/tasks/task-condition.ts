@@ -31,7 +31,7 @@ export type TaskLike = { readonly desiredState: TaskState } & (
 const statusOf = (task: TaskLike): Status => ('state' in task ? task : task.status);
 
 /** Whether a node, or its Docker Engine, is down. The description keeps an outage across a change of leader. */
-export const isNodeDown = (node: Node | undefined): boolean =>
+export const isNodeOrEngineDown = (node: Node | undefined): boolean =>
   node?.status.state === NodeStatusState.DOWN ||
   node?.description?.engine?.plugins.some(isOutagePlugin) === true;
 
@@ -41,7 +41,7 @@ export function taskCondition(task: TaskLike, node: Node | undefined): TaskCondi
   const { state } = status;
   if (state > TaskState.RUNNING) return 'ended';
   if (task.desiredState > TaskState.COMPLETE) return 'stopping';
-  if (state >= TaskState.ASSIGNED && isNodeDown(node)) return 'unknown';
+  if (state >= TaskState.ASSIGNED && isNodeOrEngineDown(node)) return 'unknown';
   if (state < TaskState.RUNNING) return 'starting';
   return isPaused(status) ? 'impaired' : 'serving';
 }
@@ -52,7 +52,7 @@ export const isServing = (task: TaskLike, node: Node | undefined): boolean =>
 /** Whether a task serves, or did until it was told to stop and has not ended yet. Docker counts both as replicas. */
 export function isUp(task: TaskLike, node: Node | undefined): boolean {
   const status = statusOf(task);
-  return status.state === TaskState.RUNNING && !isPaused(status) && !isNodeDown(node);
+  return status.state === TaskState.RUNNING && !isPaused(status) && !isNodeOrEngineDown(node);
 }
 
 /** `paused` and `stopping` tasks get traffic only while their service has no `serving` task. */

@@ -3,12 +3,13 @@ import { nodeName } from '../../../../shared/client/diagnosis/diagnosis.ts';
 import { isJob } from '../../../../shared/model/checks/service-checks.ts';
 import { isFailoverReady } from '../../../../shared/model/data/volume-failover.ts';
 import { volumeTitle } from '../../../../shared/model/data/volume-titles.ts';
+import { hasFailed, isReady, isWantedReplica } from '../../../../shared/model/states.ts';
 import { firstAwaited } from '../../../../shared/model/tasks/task-cause.ts';
-import { isNodeDown } from '../../../../shared/model/tasks/task-condition.ts';
+import { isNodeOrEngineDown } from '../../../../shared/model/tasks/task-condition.ts';
 import type { Node, Service, Task } from '../../../../shared/wire/gen/objects.ts';
 import type { ServiceCondition } from '../../../../shared/wire/gen/problems.ts';
 import { RestartPolicyRestartCondition, TaskState } from '../../../../shared/wire/gen/types.ts';
-import { isUp, type Port, whyNotServing } from '../readiness.ts';
+import { type Port, whyNotServing } from '../readiness.ts';
 import { startsFirst, type State, tasksOn } from './state.ts';
 
 /** A replacement that has failed this often is not waited for. */
@@ -41,7 +42,9 @@ const failingEndpoint = ({ endpoints }: ServiceCondition) =>
 export function baselineOf(state: State): Baseline {
   const restarted = new Set(state.services.filter(isRestarted).map(({ id }) => id));
   return {
-    nodeIds: state.nodes.filter((node) => isUp(node) && !isNodeDown(node)).map(({ id }) => id),
+    nodeIds: state.nodes
+      .filter((node) => isReady(node) && !isNodeOrEngineDown(node))
+      .map(({ id }) => id),
     ports: state.ports.map(({ nodeId, port, kind }) => ({ nodeId, port, kind })),
     services: state.conditions
       .filter(({ serviceId, ready }) => ready > 0 && restarted.has(serviceId))
@@ -96,7 +99,7 @@ export function whyNodeWorse(
   const node = state.nodes.find((each) => each.id === id);
   if (node === undefined) return undefined;
   const own = ports.filter(({ nodeId }) => nodeId === id);
-  const outage = isNodeDown(node)
+  const outage = isNodeOrEngineDown(node)
     ? `the Docker Engine of node ${nodeName(node)} is down`
     : undefined;
   return whyNotServing(state, node, own) ?? outage;
@@ -137,16 +140,11 @@ export const whyWorse = (
   whyUnprotected(baseline, state) ??
   whyRecordsWorse(baseline, state);
 
-const isWanted = ({ desiredState }: Task): boolean => desiredState <= TaskState.RUNNING;
-
 const hasNoNode = (task: Task): boolean =>
-  isWanted(task) &&
+  isWantedReplica(task) &&
   task.status.state < TaskState.ASSIGNED &&
   task.status.err !== '' &&
   firstAwaited(task.status) === undefined;
-
-export const hasFailed = ({ status }: Task): boolean =>
-  status.state === TaskState.FAILED || status.state === TaskState.REJECTED;
 
 export type Drain = {
   readonly node: Node;
@@ -172,7 +170,9 @@ export function drainObstacle(drain: Drain, state: State): DrainObstacle | undef
   const isExcused = (now: ServiceCondition): boolean =>
     stalled.has(now.stack) &&
     (!drain.isPatient ||
-      tasksOf(now).some((task) => isWanted(task) && firstAwaited(task.status) !== undefined));
+      tasksOf(now).some(
+        (task) => isWantedReplica(task) && firstAwaited(task.status) !== undefined,
+      ));
   const excused = new Set(state.conditions.filter(isExcused).map(({ serviceId }) => serviceId));
 
   const obstacles = expectedOf(drain.baseline, state).flatMap(({ before, now }) => {

@@ -3,12 +3,13 @@ import { nodeName } from '../../../../shared/client/diagnosis/diagnosis.ts';
 import type { Warning } from '../../../../shared/client/consequences/check.ts';
 import { sizeText } from '../../../../shared/kit/size-text.ts';
 import { volumeTitle } from '../../../../shared/model/data/volume-titles.ts';
+import { isDrained } from '../../../../shared/model/states.ts';
 import type { Node } from '../../../../shared/wire/gen/objects.ts';
 import { warningsOf } from '../../present/plan.ts';
 import { tableOf } from '../../present/table.ts';
 import { roleOf } from '../readiness.ts';
 import { isOut, type Move, type Plan, type Step } from './plan.ts';
-import { isDrained, type State } from './state.ts';
+import type { State } from './state.ts';
 
 export const serversText = (count: number): string =>
   count === 1 ? '1 server' : `${count} servers`;

@@ -7,6 +7,7 @@ import { shareTask, tiedGroups } from '../../../../shared/model/data/volume-sibl
 import { isSticky } from '../../../../shared/model/data/volumes.ts';
 import { needsOf } from '../../../../shared/model/depends-on.ts';
 import { isAvailable } from '../../../../shared/model/nodes/node-status.ts';
+import { isDrained } from '../../../../shared/model/states.ts';
 import type { Consequence } from '../../../../shared/wire/gen/consequences.ts';
 import type { Node } from '../../../../shared/wire/gen/objects.ts';
 import { NodeSpecAvailability } from '../../../../shared/wire/gen/specs.ts';
@@ -24,7 +25,7 @@ import { allowedNodes, replicasWithoutRoom } from '../drain-obstacles.ts';
 import { inRestartOrder } from '../readiness.ts';
 import { isRestarted, whyNodeWorse } from './baseline.ts';
 import type { HostFacts } from './host.ts';
-import { isDrained, type State, tasksOn } from './state.ts';
+import { type State, tasksOn } from './state.ts';
 
 export type Server = HostFacts & {
   readonly node: Node;

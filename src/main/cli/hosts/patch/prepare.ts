@@ -7,6 +7,7 @@ import { findNode } from '../../../../shared/client/lookup.ts';
 import { nodesInOrder } from '../../../../shared/client/text/node-text.ts';
 import { withAllTitles } from '../../../../shared/model/data/volume-titles.ts';
 import { isEngineNode } from '../../../../shared/model/nodes/engines.ts';
+import { isDrained } from '../../../../shared/model/states.ts';
 import type { Node } from '../../../../shared/wire/gen/objects.ts';
 import type { SshAddress } from '../../../cluster/ssh/address.ts';
 import { CommandError } from '../../command-error.ts';
@@ -15,7 +16,7 @@ import type { Locator } from '../locate.ts';
 import { addressOf, examineAll, refusalOf, type Report, skippedManagers } from '../survey.ts';
 import { PatchHost } from './host.ts';
 import { type Plan, planPatch } from './plan.ts';
-import { isDrained, readState, type State } from './state.ts';
+import { readState, type State } from './state.ts';
 
 const POLL_MS = 2000;
 

@@ -4,6 +4,7 @@ import { nodeName, skeinCommand } from '../../../../shared/client/diagnosis/diag
 import { ClientError } from '../../../../shared/client/errors.ts';
 import { movedDataOn, operationText } from '../../../../shared/model/data/volume-moves.ts';
 import { volumeTitle } from '../../../../shared/model/data/volume-titles.ts';
+import { hasFailed, isDrained } from '../../../../shared/model/states.ts';
 import { RpcError } from '../../../../shared/rpc/errors.ts';
 import type { Node } from '../../../../shared/wire/gen/objects.ts';
 import type { NamedVolume } from '../../../../shared/wire/gen/volumes.ts';
@@ -15,7 +16,6 @@ import {
   type Baseline,
   baselineOf,
   drainObstacle,
-  hasFailed,
   whyNodeWorse,
   whyServicesWorse,
   whyWorse,
@@ -25,7 +25,7 @@ import { Downtime, secondsText } from './downtime.ts';
 import { INSTALLED, type PatchHost } from './host.ts';
 import { isOut, type Plan, standbysOf, type Step } from './plan.ts';
 import type { Progress } from './progress.ts';
-import { isDrained, type State } from './state.ts';
+import type { State } from './state.ts';
 
 const POLL_MS = 1000;
 /** How often a wait says what it waits for. */

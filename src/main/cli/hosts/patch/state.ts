@@ -7,7 +7,7 @@ import { Code, unless } from '../../../../shared/rpc/errors.ts';
 import type { DnsHost } from '../../../../shared/wire/gen/dns.ts';
 import type { Node, Service, Task } from '../../../../shared/wire/gen/objects.ts';
 import type { ServiceCondition } from '../../../../shared/wire/gen/problems.ts';
-import { NodeSpecAvailability, type ServiceSpec } from '../../../../shared/wire/gen/specs.ts';
+import type { ServiceSpec } from '../../../../shared/wire/gen/specs.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
 import type { NamedVolume } from '../../../../shared/wire/gen/volumes.ts';
 import { CommandError } from '../../command-error.ts';
@@ -47,9 +47,6 @@ export async function readState(cluster: Cluster): Promise<State> {
     dnsHosts: managed.hosts,
   };
 }
-
-export const isDrained = ({ spec }: Node): boolean =>
-  spec.availability === NodeSpecAvailability.DRAIN;
 
 /** The tasks of services that a node has been given, and that have not ended. */
 export const tasksOn = ({ tasks }: State, { id }: Node): readonly Task[] =>

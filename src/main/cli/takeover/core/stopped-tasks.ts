@@ -7,7 +7,7 @@ export type Workload = { readonly services: readonly Service[]; readonly tasks: 
 
 const { UPDATING, ROLLBACK_STARTED } = UpdateStatusUpdateState;
 
-export const isRunning = ({ status, desiredState }: Task): boolean =>
+export const isRunningReplica = ({ status, desiredState }: Task): boolean =>
   status.state === TaskState.RUNNING && desiredState <= TaskState.RUNNING;
 
 /** Whether the service was still replacing or removing tasks because of an earlier request. */
@@ -24,7 +24,7 @@ function wasChanging({ spec, updateStatus }: Service, running: number): boolean 
 export function stoppedTasks(before: Workload, after: Workload): readonly Task[] {
   const tasks = new Map(after.tasks.map((task) => [task.id, task]));
   const versions = new Map(after.services.map(({ id, specVersion }) => [id, specVersion]));
-  const ran = Map.groupBy(before.tasks.filter(isRunning), ({ serviceId }) => serviceId);
+  const ran = Map.groupBy(before.tasks.filter(isRunningReplica), ({ serviceId }) => serviceId);
   return before.services.flatMap((service) => {
     if (!versions.has(service.id)) return [];
     const own = ran.get(service.id) ?? [];
@@ -36,7 +36,7 @@ export function stoppedTasks(before: Workload, after: Workload): readonly Task[]
       const { state } = task.status;
       if (state === TaskState.FAILED || state === TaskState.REJECTED) return [task];
       const isAskedFor = isChanged || task.desiredState === TaskState.REMOVE;
-      return isRunning(task) || state === TaskState.COMPLETE || isAskedFor ? [] : [task];
+      return isRunningReplica(task) || state === TaskState.COMPLETE || isAskedFor ? [] : [task];
     });
   });
 }

@@ -10,6 +10,7 @@ import {
   startTimeoutMsOf,
 } from '../../../../shared/model/readiness.ts';
 import { successionOf } from '../../../../shared/model/services/succession.ts';
+import { hasFailed } from '../../../../shared/model/states.ts';
 import {
   firstAwaited,
   hasExitError,
@@ -48,14 +49,13 @@ function isStartingFor(view: View, server: Service, client: Service, nowMs: numb
   if (isLate || dependsOn(server, client)) return false;
   const rows = view.tasks.byService(id);
   // Two services that crash must not excuse each other.
-  const hasFailed = (row: TaskRow): boolean =>
-    row.specVersion === specVersion?.index &&
-    (row.state === TaskState.FAILED || row.state === TaskState.REJECTED);
-  const isReady = (row: TaskRow): boolean =>
+  const hasFailedAtVersion = (row: TaskRow): boolean =>
+    row.specVersion === specVersion?.index && hasFailed(row);
+  const isPastStart = (row: TaskRow): boolean =>
     isServing(row, undefined) &&
     (nowMs >= startEndsAtMs(server, row) ||
       row.appliedAtMs < millisOf(client.updateStatus?.startedAt));
-  if (rows.some((row) => hasFailed(row) || isReady(row))) return false;
+  if (rows.some((row) => hasFailedAtVersion(row) || isPastStart(row))) return false;
   // An update shows whether the service listens at all.
   const mayListen = server.updateStatus === undefined || dependsOn(client, server);
   return rows.some((row) => isOnItsWay(row) && (mayListen || successionOf(row) !== undefined));

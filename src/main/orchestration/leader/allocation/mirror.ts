@@ -187,7 +187,7 @@ export class AllocationMirror {
     const isNew = action === 'create' && row.attached && row.state <= TaskState.RUNNING;
     if (action === 'remove') {
       if (known !== NOBODY) this.#taskGone(known);
-    } else if (known === NOBODY ? isNew || row.state === TaskState.NEW : isOver(row)) {
+    } else if (known === NOBODY ? isNew || row.state === TaskState.NEW : needsNoAllocation(row)) {
       this.#noted.task.add(row.id);
     } else if (known !== NOBODY && this.#isPlaced[known] === 0 && row.nodeId !== '') {
       // Unless its node must be sent first, the task need not be read again.
@@ -368,7 +368,7 @@ export class AllocationMirror {
     const row = view.tasks.get(id);
     if (row === undefined) return; // the removal has been handled
     const known = this.tasks.numberOf(row);
-    if (isOver(row)) {
+    if (needsNoAllocation(row)) {
       if (known !== NOBODY) this.#taskGone(known);
       if (row.state === TaskState.NEW) this.#outlets.write({ op: 'unwanted', id });
     } else if (known !== NOBODY) {
@@ -462,7 +462,7 @@ export class AllocationMirror {
 }
 
 /** Whether the task has released its allocation or will never get one. */
-function isOver(row: TaskRow): boolean {
+function needsNoAllocation(row: TaskRow): boolean {
   if (row.state > TaskState.RUNNING) return true;
   return row.state === TaskState.NEW && row.desiredState >= TaskState.SHUTDOWN;
 }

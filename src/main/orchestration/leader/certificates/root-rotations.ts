@@ -31,11 +31,11 @@ const ROTATION = {
 /** The key for all nodes; every other key is a node ID. */
 const ALL = 'all';
 
-const isAway = ({ status, role }: Node): boolean =>
+const isDownWorker = ({ status, role }: Node): boolean =>
   status.state === NodeStatusState.DOWN && role === NodeRole.WORKER;
 
 /** Whether the node has a certificate and no pending renewal. */
-const isSettled = ({ certificate }: Node): boolean => certificate.status.state === State.ISSUED;
+const isIssued = ({ certificate }: Node): boolean => certificate.status.state === State.ISSUED;
 
 export class RootRotations implements Controller {
   readonly name = 'root rotations';
@@ -83,7 +83,7 @@ export class RootRotations implements Controller {
       return undefined;
     }
     const node = this.#leading.store.head((view) => view.nodes.get(nodeId));
-    if (node === undefined || !isSettled(node) || isOf(node, this.#issuerOf(cluster))) {
+    if (node === undefined || !isIssued(node) || isOf(node, this.#issuerOf(cluster))) {
       return undefined;
     }
     // Skip a node that has been issued the certificate but has not reported it yet.
@@ -95,7 +95,7 @@ export class RootRotations implements Controller {
     const cluster = this.#cluster();
     if (cluster?.rootCa.rootRotation === undefined) return undefined;
     const behind = this.#behind(this.#issuerOf(cluster));
-    if (behind.every(isAway)) {
+    if (behind.every(isDownWorker)) {
       yield (tx) =>
         tx.clusters.update({ ...cluster, rootCa: rotated(cluster.rootCa, cluster.fips) });
       this.#askedMs.clear();
@@ -103,7 +103,7 @@ export class RootRotations implements Controller {
       this.#leading.log.info({ away }, 'root CA rotation completed');
       return undefined;
     }
-    const next = this.#next(behind.filter((node) => !isAway(node)));
+    const next = this.#next(behind.filter((node) => !isDownWorker(node)));
     if (next.length > 0) {
       yield (tx) => {
         for (const node of next) tx.nodes.update(askedToRenew(node));
@@ -118,7 +118,7 @@ export class RootRotations implements Controller {
     const askedMs = ({ id }: Node): number => this.#askedMs.get(id) ?? -Infinity;
     const waiting = behind.filter((node) => askedMs(node) + ROTATION.waitLimitMs <= nowMs);
     const next = waiting
-      .filter(isSettled)
+      .filter(isIssued)
       .toSorted((a, b) => (askedMs(a) === askedMs(b) ? 0 : askedMs(a) - askedMs(b)))
       .slice(0, Math.max(0, ROTATION.atATime - (behind.length - waiting.length)));
     for (const { id } of next) this.#askedMs.set(id, nowMs);

@@ -1,13 +1,12 @@
 /** Removes a drill's run and directories (DRL4). */
 import type { Env } from '../../../../shared/kit/env.ts';
+import { hasEnded, isAlive } from '../../../../shared/model/states.ts';
 import type { Transaction } from '../../../cluster/store/transaction.ts';
 import type { View } from '../../../cluster/store/view.ts';
 import { backupStateOf, changeDrillState } from '../../../workloads/volumes/backup-state.ts';
 import { drillDirectory } from '../../../workloads/volumes/moves/jobs.ts';
-import { isUp } from '../../../workloads/volumes/moves/wishes.ts';
 import { discard } from '../../../workloads/volumes/moves/write.ts';
 import { volumeDiscards } from '../../../workloads/volumes/stored.ts';
-import { hasEnded } from '../services/core/tasks.ts';
 import type { DrillTerm } from './context.ts';
 
 const WAIT_MS = 60_000;
@@ -41,7 +40,7 @@ export async function cleanUp(
   const untilMs = env.nowMs() + WAIT_MS;
   const becomes = async (isDone: (view: View) => boolean): Promise<boolean> => {
     while (!store.view(isDone)) {
-      if (env.nowMs() > untilMs || !store.view((view) => isUp(view.nodes.get(place.nodeId))))
+      if (env.nowMs() > untilMs || !store.view((view) => isAlive(view.nodes.get(place.nodeId))))
         return false;
       await sleep(POLL_MS, signal);
     }

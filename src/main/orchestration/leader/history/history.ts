@@ -1,5 +1,6 @@
 /** Deletes removed tasks once they have ended, and task history beyond the retention limit. */
 import { writesSharableData } from '../../../../shared/model/data/data.ts';
+import { isDead } from '../../../../shared/model/states.ts';
 import type { Cluster, Service } from '../../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
 import type { Change, TaskChange } from '../../../cluster/store/transaction.ts';
@@ -13,7 +14,6 @@ import type {
 import { volumeHolderIn } from '../volumes/anonymous.ts';
 import { isGlobal } from '../services/core/rules.ts';
 import { slotOf } from '../services/core/survey.ts';
-import { isDead } from '../services/core/tasks.ts';
 import { type Part, eachTask, rowsOf } from '../rows.ts';
 import { isHistory, isRemovable, isUnprepared, surplus } from './core/retention.ts';
 

@@ -11,6 +11,7 @@ import {
 } from '../../../../shared/model/nodes/node-status.ts';
 import { engineOutageOf } from '../../../../shared/model/nodes/engine-outage.ts';
 import { isEngineNode } from '../../../../shared/model/nodes/engines.ts';
+import { hasEnded, isWanted } from '../../../../shared/model/states.ts';
 import { durationMs } from '../../../../shared/model/time.ts';
 import type { Cluster, Node } from '../../../../shared/wire/gen/objects.ts';
 import {
@@ -30,7 +31,6 @@ import type {
   Write,
 } from '../../../cluster/store/controller.ts';
 import { canRunTasks } from '../placement/facts.ts';
-import { hasEnded, isWanted } from '../services/core/tasks.ts';
 import { describedNode, isDownForEngine, isKeptWithoutEngine } from './core/engine-status.ts';
 import { RESPONSIVE_TIME, ResponsiveTime } from './core/responsive-time.ts';
 import { Holds } from './core/holds.ts';

@@ -1,7 +1,8 @@
 /** Finds the nodes that could not start a slot's task (PL18). It reads the task history, so every leader agrees. */
+import { hasEnded } from '../../../../shared/model/states.ts';
 import { hasExitError, taskCause } from '../../../../shared/model/tasks/task-cause.ts';
 import type { TaskRow, View } from '../../../cluster/store/view.ts';
-import { endedByItself, hasEnded, neverRan, newestFirst } from '../services/core/tasks.ts';
+import { endedByItself, neverRan, newestFirst } from '../services/core/tasks.ts';
 
 /** A node gets another chance after this many further attempts. */
 const ATTEMPTS_MAX = 5;

@@ -2,12 +2,13 @@
  * Tasks that are being replaced (PL83). Of a slot's live tasks only one counts in the spread, so that an update in
  * either order places its tasks as if it had stopped the old ones first.
  */
+import { isLive } from '../../../../shared/model/states.ts';
 import type { Service } from '../../../../shared/wire/gen/objects.ts';
 import { TaskState, UpdateStatusUpdateState } from '../../../../shared/wire/gen/types.ts';
 import type { Change, Store } from '../../../cluster/store/transaction.ts';
 import type { TaskRow, View } from '../../../cluster/store/view.ts';
 import type { Draft, TaskModel } from '../mirror/drafts.ts';
-import { isLive, newestFirst } from '../services/core/tasks.ts';
+import { newestFirst } from '../services/core/tasks.ts';
 
 const { COMPLETED, ROLLBACK_COMPLETED } = UpdateStatusUpdateState;
 

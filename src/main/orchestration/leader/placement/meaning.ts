@@ -1,4 +1,5 @@
 /** A stored task's state from placement's point of view. */
+import { isWanted } from '../../../../shared/model/states.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
 import type { TaskRow } from '../../../cluster/store/view.ts';
 
@@ -23,13 +24,12 @@ export const isOnNode = (as: As | undefined): boolean =>
 export function meaning(row: TaskRow): As {
   const { state } = row;
   if (state < TaskState.PENDING || state > TaskState.RUNNING) return AS.none;
-  const isWanted = row.desiredState <= TaskState.COMPLETE;
   if (state === TaskState.PENDING) {
-    if (!isWanted) return AS.none;
+    if (!isWanted(row)) return AS.none;
     return row.nodeId === '' ? AS.waiting : AS.confirming;
   }
   if (row.nodeId === '') return AS.none;
-  return isWanted ? AS.held : AS.inactive;
+  return isWanted(row) ? AS.held : AS.inactive;
 }
 
 /** Whether a task is PENDING but no longer meant to run. */

@@ -1,6 +1,7 @@
 /** Rebalances the services that have `rebalance: auto`, one move at a time in the whole cluster. */
 import { isAvailable } from '../../../../shared/model/nodes/node-status.ts';
 import { rebalanceModeOf } from '../../../../shared/model/placement/rebalance.ts';
+import { hasEnded, isDead, isWanted } from '../../../../shared/model/states.ts';
 import type { Node } from '../../../../shared/wire/gen/objects.ts';
 import type { TaskMove } from '../../../../shared/wire/gen/operator.ts';
 import type { Change } from '../../../cluster/store/transaction.ts';
@@ -11,7 +12,6 @@ import type {
   Leading,
   Reconciliation,
 } from '../../../cluster/store/controller.ts';
-import { hasEnded, isDead, isWanted } from '../services/core/tasks.ts';
 import { beginMove, checkMove } from './begin.ts';
 import { planRebalance } from './planning.ts';
 import { moveOf } from './read.ts';

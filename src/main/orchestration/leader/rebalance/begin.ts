@@ -1,13 +1,13 @@
 /** Begins a move by creating its new task. The services controller does the rest (`services/core/move.ts`). */
 import type { Env } from '../../../../shared/kit/env.ts';
 import { MOVED_FROM_LABEL } from '../../../../shared/model/placement/rebalance.ts';
+import { isWanted } from '../../../../shared/model/states.ts';
 import { timestampOf } from '../../../../shared/model/time.ts';
 import type { Node, Service } from '../../../../shared/wire/gen/objects.ts';
 import { NodeStatusState, TaskState } from '../../../../shared/wire/gen/types.ts';
 import type { Transaction } from '../../../cluster/store/transaction.ts';
 import type { TaskRow, View } from '../../../cluster/store/view.ts';
 import { taskTemplate } from '../services/core/task-template.ts';
-import { isWanted } from '../services/core/tasks.ts';
 import { Hosts, moveOf, readService } from './read.ts';
 
 export type CheckedMove = { readonly service: Service; readonly slot: number } & MoveRequest;

@@ -6,13 +6,14 @@ import {
   networkDriver,
 } from '../../../../shared/model/networks/networks.ts';
 import { HOST_PLUGIN } from '../../../../shared/model/nodes/plugins.ts';
+import { hasEnded, isDead, isWanted } from '../../../../shared/model/states.ts';
 import type { Node, Service, Task } from '../../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
 import type { TaskRow, View } from '../../../cluster/store/view.ts';
 import { hostPortsOf, nodeFacts, profileOf, requestsOf } from '../placement/facts.ts';
 import { moveIn } from '../services/core/move.ts';
 import { rulesOf } from '../services/core/rules.ts';
-import { hasEnded, isDead, isLost, isWanted } from '../services/core/tasks.ts';
+import { isLost } from '../services/core/tasks.ts';
 import { Host } from './core/host.ts';
 import { type Hindrance, hindranceOf } from './core/immovable.ts';
 import { Spread, type SpreadFacts } from './core/spread.ts';

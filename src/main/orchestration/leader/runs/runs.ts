@@ -1,10 +1,10 @@
 /** Removes the one-off commands that have ended, or that have found no node (RUN4). */
 import { isRun } from '../../../../shared/model/services/runs.ts';
+import { hasEnded, isWanted } from '../../../../shared/model/states.ts';
 import { millisOf } from '../../../../shared/model/time.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
 import type { Controller, Leading, Reconciliation } from '../../../cluster/store/controller.ts';
 import { volumeRecords } from '../../../workloads/volumes/stored.ts';
-import { hasEnded, isWanted } from '../services/core/tasks.ts';
 
 /** For the client to read why its task has ended. */
 const LINGER_MS = 10_000;

@@ -10,6 +10,7 @@ import {
   exclusiveDataOf,
   type OrderFacts,
 } from '../../../../shared/model/services/update-order.ts';
+import { isWanted } from '../../../../shared/model/states.ts';
 import type { Service } from '../../../../shared/wire/gen/objects.ts';
 import type { TaskRow, View } from '../../../cluster/store/view.ts';
 import { policyOf, reportedDataOf } from '../../../workloads/volumes/locate.ts';
@@ -17,7 +18,7 @@ import { isHeldByRestore } from '../../../workloads/volumes/restore-hold.ts';
 import { hasRoom } from '../constraints/core/violators.ts';
 import { configOf, type Rules } from './core/rules.ts';
 import { blockageOf } from './core/stall.ts';
-import { isWanted, newestFirst } from './core/tasks.ts';
+import { newestFirst } from './core/tasks.ts';
 import { mayKeepVolumes } from '../volumes/anonymous.ts';
 import { privateLogsOf } from '../../../workloads/volumes/node-data/databases.ts';
 import { isWatched } from '../../../workloads/volumes/node-data/kept-volumes.ts';

@@ -120,7 +120,8 @@ export class EarlyPlacement {
       if (wave === undefined) break;
       const asked = slots.length;
       slots = yield* this.#run(wave, slots, deadlineMs);
-      const mayRetry = (isLost(wave) || slots.length < asked / 2) && this.#nowMs < deadlineMs;
+      const mayRetry =
+        (hasLostReservation(wave) || slots.length < asked / 2) && this.#nowMs < deadlineMs;
       if (!mayRetry) break;
     }
     return slots;
@@ -183,7 +184,7 @@ export class EarlyPlacement {
     try {
       for (let at = 0; at < slots.length; at += atOnce) {
         if (at > 0) yield undefined;
-        if (isLost(wave) || !wave.isCurrent()) break;
+        if (hasLostReservation(wave) || !wave.isCurrent()) break;
         const drafts = slots
           .slice(at, at + atOnce)
           .map((slot): Draft => ({ id: env.newId(), slot, nodeId: '', grant: undefined }));
@@ -286,7 +287,8 @@ export class EarlyPlacement {
 
 const taskCount = ({ tasks }: View): number => tasks.size;
 
-const isLost = ({ reservations }: Wave): boolean => reservations.some((one) => one.isLost());
+const hasLostReservation = ({ reservations }: Wave): boolean =>
+  reservations.some((one) => one.isLost());
 
 type Labelled = { readonly labels: Record<string, string>; readonly drafts: Draft[] };
 

@@ -1,12 +1,13 @@
 /** Finds the task of a slot that a drain may replace before it stops it (SVC95). */
 import { hasComposeDefaults } from '../../../../shared/model/compose-defaults.ts';
+import { isDrained, isWanted } from '../../../../shared/model/states.ts';
 import { isServing } from '../../../../shared/model/tasks/task-condition.ts';
 import type { Service } from '../../../../shared/wire/gen/objects.ts';
 import type { TaskRow, View } from '../../../cluster/store/view.ts';
 import { hostGroupOf } from '../../../workloads/volumes/host-groups.ts';
 import type { Leaving, Order } from './core/move.ts';
 import type { Rules } from './core/rules.ts';
-import { findsNoNode, isDrained, isWanted, newestFirst } from './core/tasks.ts';
+import { findsNoNode, newestFirst } from './core/tasks.ts';
 import type { SlotVolumes } from './core/volume-wait.ts';
 import { mustStopFirst } from './default-order.ts';
 import type { Predecessors } from './predecessors.ts';

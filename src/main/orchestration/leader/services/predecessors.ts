@@ -5,6 +5,7 @@ import { probeHostOf, startTimeoutMsOf } from '../../../../shared/model/readines
 import { isDatabase } from '../../../../shared/model/services/databases.ts';
 import { declaredTcpPorts } from '../../../../shared/model/services/declared-ports.ts';
 import { type Succession, successionOf } from '../../../../shared/model/services/succession.ts';
+import { isDead, isWanted } from '../../../../shared/model/states.ts';
 import { isServing } from '../../../../shared/model/tasks/task-condition.ts';
 import type { Node, Service } from '../../../../shared/wire/gen/objects.ts';
 import {
@@ -18,7 +19,7 @@ import { rowsOf } from '../rows.ts';
 import type { SlotKey } from './core/ledger.ts';
 import type { Order } from './core/move.ts';
 import type { Rules } from './core/rules.ts';
-import { isDead, isWanted, newestFirst } from './core/tasks.ts';
+import { newestFirst } from './core/tasks.ts';
 import {
   type Declaring,
   type Served,

@@ -23,7 +23,7 @@ import { tasksPerWrite } from './batch.ts';
 import type { SlotKey } from './core/ledger.ts';
 import { isGlobal } from './core/rules.ts';
 import { slotOf } from './core/survey.ts';
-import { endedByItself, hasEnded, isDead, isLost, isWanted } from './core/tasks.ts';
+import { endedByItself, isLost } from './core/tasks.ts';
 import { type EarlyOptions, EarlyPlacement } from './early-placement.ts';
 import {
   canBatchSlots,
@@ -45,6 +45,7 @@ import { surveyService } from './survey.ts';
 import { Waits } from './waits.ts';
 import { writesSharableData } from '../../../../shared/model/data/data.ts';
 import { hasComposeDefaults } from '../../../../shared/model/compose-defaults.ts';
+import { hasEnded, isDead, isWanted } from '../../../../shared/model/states.ts';
 import { isHeldByRestore } from '../../../workloads/volumes/restore-hold.ts';
 import { backupStateOf } from '../../../workloads/volumes/backup-state.ts';
 

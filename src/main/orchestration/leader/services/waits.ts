@@ -19,7 +19,6 @@ import type { Leading, Enqueue } from '../../../cluster/store/controller.ts';
 import { obstacleOf, type DependencyState, waitText } from './core/obstacle.ts';
 import type { Progress } from './core/progress.ts';
 import { rulesOf } from './core/rules.ts';
-import { isWanted } from './core/tasks.ts';
 import { serviceKey, waitKey } from './keys.ts';
 import { readProgress } from './progress.ts';
 import { isOf } from './records.ts';
@@ -27,6 +26,7 @@ import type { Part } from '../rows.ts';
 import { volumeHolderIn } from '../volumes/anonymous.ts';
 import type { ServiceSpec, TaskSpec } from '../../../../shared/wire/gen/specs.ts';
 import { hasCompletedFor } from '../../../../shared/client/deploy/plan/completed-for.ts';
+import { isWanted } from '../../../../shared/model/states.ts';
 import { needsBehindJobs, startsOnRestoredData } from './restored-needs.ts';
 
 type Labels = Service['spec']['annotations']['labels'];

@@ -13,6 +13,7 @@ import {
 import { hostAgeMs, hostDate, hostTimeText } from '../../../../shared/model/host-time.ts';
 import { leaseOf } from '../../../../shared/model/data/volume-failover.ts';
 import { CANCELED, operationTitle } from '../../../../shared/model/data/volume-moves.ts';
+import { isAlive, isWanted } from '../../../../shared/model/states.ts';
 import { printable } from '../../../../shared/restic/output.ts';
 import {
   type VolumeFailoverSettings,
@@ -38,9 +39,8 @@ import {
   type Volume,
 } from '../../../workloads/volumes/moves/groups.ts';
 import { checkOn, hasPassedCheck } from '../../../workloads/volumes/moves/start-checks.ts';
-import { homeNodesOf, isLost, isUp } from '../../../workloads/volumes/moves/wishes.ts';
+import { homeNodesOf, isVolumeLost } from '../../../workloads/volumes/moves/wishes.ts';
 import { failoverOf, volumeRecords } from '../../../workloads/volumes/stored.ts';
-import { isWanted } from '../services/core/tasks.ts';
 import { unlessPassed } from './check-standbys.ts';
 import { hasReason, POLL_MS, type Route, routeOf } from './choose.ts';
 import { type Action, after, type Context, NOTHING } from './context.ts';
@@ -94,7 +94,7 @@ function sourceOf({ view, env, ledger, volume, group }: Subject): VolumePlace | 
   if (copies.length === 0)
     return 'no standby has a current copy of all the volumes that fail over together';
   const { place: source, capturedAt } =
-    copies.find(({ place }) => isUp(view.nodes.get(place?.nodeId ?? ''))) ?? {};
+    copies.find(({ place }) => isAlive(view.nodes.get(place?.nodeId ?? ''))) ?? {};
   if (source === undefined)
     return `the nodes with its copies are down (${copies.map(({ place }) => place?.hostname).join(', ')})`;
   if (isInFuture(hostDate(capturedAt).getTime(), hostMs(env)))
@@ -102,7 +102,7 @@ function sourceOf({ view, env, ledger, volume, group }: Subject): VolumePlace | 
   for (const { id, value } of group) {
     const maxLossMs = durationMs(failoverOf(view, value)?.maxLoss);
     const silentSinceMs =
-      hostMs(env) - (isLost(view, value) ? ledger.silentMs(id, source.nodeId) : 0);
+      hostMs(env) - (isVolumeLost(view, value) ? ledger.silentMs(id, source.nodeId) : 0);
     if (hostAgeMs(capturedAt, silentSinceMs) > maxLossMs)
       return `its newest usable copy is from ${hostTimeText(capturedAt)}, so more than max_loss (${durationText(durationOf(maxLossMs))}) of writes could be lost`;
   }
@@ -156,7 +156,7 @@ function whyVolumeWaits({ view, env }: Context, record: VolumeRecord): string | 
   const lease = leaseOf(record);
   if (state === VolumeRecordState.MISSING)
     return `volume ${name} ${isInFailedPool(view, record) ? 'is in an unusable pool' : 'was deleted'} on ${node}`;
-  if (!isLost(view, record))
+  if (!isVolumeLost(view, record))
     return `volume ${name}, which the same tasks use, is on ${node}, which is up`;
   if (lease?.armed !== true)
     return `${node} had not confirmed a fence for volume ${name}, and may still write to it`;
@@ -245,7 +245,8 @@ function takeOver(subject: Subject): Action {
 /** A home that is cut off cannot learn that its fence is gone, so its standbys must keep renewing the lease. */
 function endLease(context: Context, volume: Volume): Action {
   const lease = leaseOf(volume.value);
-  if (lease === undefined || !isLost(context.view, volume.value)) return storing(context, volume);
+  if (lease === undefined || !isVolumeLost(context.view, volume.value))
+    return storing(context, volume);
   return {
     ...storing(context, volume, { ...lease, armed: false, takeoverId: '' }),
     ...after(context, CHECK_MS),
@@ -272,7 +273,7 @@ export function tendLease(context: Context, volume: Volume): Action {
     volume,
     group: failoverGroupOf(view, volume),
   };
-  return isLost(view, record)
+  return isVolumeLost(view, record)
     ? { ...takeOver(subject), ...after(context, POLL_MS) }
     : { ...keepLease(subject, settings), ...after(context, CHECK_MS) };
 }

@@ -4,6 +4,7 @@ import { deepEqual } from '../../../../shared/kit/deep-equal.ts';
 import { isAvailable } from '../../../../shared/model/nodes/node-status.ts';
 import { durationMs, timestampOf } from '../../../../shared/model/time.ts';
 import { isFailing } from '../../../../shared/model/data/volume-failover.ts';
+import { isAlive } from '../../../../shared/model/states.ts';
 import { printable } from '../../../../shared/restic/output.ts';
 import type { Node } from '../../../../shared/wire/gen/objects.ts';
 import { VolumeJobStatusState } from '../../../../shared/wire/gen/volume_jobs.ts';
@@ -16,7 +17,7 @@ import {
   tasksToCheck,
   whyNotPassed,
 } from '../../../workloads/volumes/moves/start-checks.ts';
-import { isLost, isUp } from '../../../workloads/volumes/moves/wishes.ts';
+import { isVolumeLost } from '../../../workloads/volumes/moves/wishes.ts';
 import {
   failoverOf,
   placeOf,
@@ -76,7 +77,7 @@ function intervalOf(subject: Subject, node: Node, failures: number): number {
     failures === 0
       ? Math.min(Math.max(everyMs, REPEAT.minMs), REPEAT.maxMs)
       : backoffMs(isOwn ? RETRY : SPARE_RETRY, failures - 1);
-  return isOwn && isLost(view, first.value) ? Math.min(ms, LOST_MS) : ms;
+  return isOwn && isVolumeLost(view, first.value) ? Math.min(ms, LOST_MS) : ms;
 }
 
 /** The next version of the node's check. */
@@ -93,8 +94,8 @@ function nextCheck(subject: Subject, node: Node): StartCheck {
     error,
     since: known?.state === state ? known.since : now,
   });
-  if (known !== undefined && !isUp(node)) return known;
-  const unfit = isUp(node) ? whyUnfit(subject, volumes, node) : undefined;
+  if (known !== undefined && !isAlive(node)) return known;
+  const unfit = isAlive(node) ? whyUnfit(subject, volumes, node) : undefined;
   if (unfit !== undefined) return { ...turn(FAILED, unfit), jobId: '' };
   if (known === undefined || known.jobId === '') return { ...fresh, jobId: env.newId() };
   const status = reports.statusOf(node.id, known.jobId);
@@ -147,7 +148,7 @@ function checksOf(subject: Subject): readonly StartCheck[] {
   const needsSpare =
     able.length < Math.min(count, checks.length) ||
     (failoverOf(view, first.value) !== undefined &&
-      standbys.some((node) => isUp(node) && !isAvailable(node)));
+      standbys.some((node) => isAlive(node) && !isAvailable(node)));
   const others = nodes.filter((node) => !standbys.includes(node));
   return [...checks, ...(needsSpare ? spareChecks(subject, others) : [])].toSorted((a, b) =>
     (a.place?.nodeId ?? '') < (b.place?.nodeId ?? '') ? -1 : 1,

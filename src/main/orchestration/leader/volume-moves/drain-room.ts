@@ -4,15 +4,14 @@ import { nodeName, skeinCommand } from '../../../../shared/client/diagnosis/diag
 import { sizeText } from '../../../../shared/kit/size-text.ts';
 import { constraintsOfAll } from '../../../../shared/model/data/stack-copies.ts';
 import { constraintTest } from '../../../../shared/model/placement/constraints.ts';
+import { isAlive, isDrained } from '../../../../shared/model/states.ts';
 import type { Node } from '../../../../shared/wire/gen/objects.ts';
 import { VolumeOperationKind } from '../../../../shared/wire/gen/volume_records.ts';
 import type { View } from '../../../cluster/store/view.ts';
 import { nodesOfMachine } from '../../../workloads/volumes/machines.ts';
 import { whyImmovable } from '../../../workloads/volumes/moves/begin.ts';
 import { groupOf, slotsMovingWith, type Volume } from '../../../workloads/volumes/moves/groups.ts';
-import { isUp } from '../../../workloads/volumes/moves/wishes.ts';
 import { volumeRecords } from '../../../workloads/volumes/stored.ts';
-import { isDrained } from '../services/core/tasks.ts';
 import { bytesToSend, routeOf, volumesOn } from './choose.ts';
 import type { Context } from './context.ts';
 import { canPack, type Option } from './core/packing.ts';
@@ -92,9 +91,9 @@ export function drainRefusals(context: Context, nodeId: string): readonly Findin
   const { view } = context;
   const node = view.nodes.get(nodeId);
   const staysInUse = nodesOfMachine(view, nodeId).some(
-    (other) => other.id !== nodeId && isUp(other) && !isDrained(other),
+    (other) => other.id !== nodeId && isAlive(other) && !isDrained(other),
   );
-  if (!isUp(node) || staysInUse) return [];
+  if (!isAlive(node) || staysInUse) return [];
   const routed = leavingGroups(view, nodeId).map((group) => ({
     group,
     route: routeTo(context, group, candidatesFor(view, group)),

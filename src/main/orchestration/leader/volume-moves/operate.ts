@@ -40,9 +40,8 @@ import {
   withLastCopyKept,
   withUnusedCopiesKept,
 } from '../../../workloads/volumes/moves/transitions.ts';
-import { causeToMove, isLost } from '../../../workloads/volumes/moves/wishes.ts';
+import { causeToMove, isVolumeLost } from '../../../workloads/volumes/moves/wishes.ts';
 import { writeTransition } from '../../../workloads/volumes/moves/write.ts';
-import { hasEnded, isDead, isDrained, isWanted } from '../services/core/tasks.ts';
 import { awaitsTurn, beginCopying, POLL_MS, routeOf } from './choose.ts';
 import { type Action, after, type Context, NOTHING, partyOf } from './context.ts';
 import { type Decision, type Facts, type JobState, nextStep } from './core/next-step.ts';
@@ -53,6 +52,7 @@ import { failoverOf } from '../../../workloads/volumes/stored.ts';
 import { attachRestored } from '../../../workloads/volumes/node-data/restored.ts';
 import { isLiveInterim } from '../../../workloads/volumes/node-data/attach.ts';
 import { isRestore } from '../../../../shared/model/backups/volume-rewinds.ts';
+import { hasEnded, isDead, isDrained, isWanted } from '../../../../shared/model/states.ts';
 
 const { MOVE, FAILOVER, RESTORE } = VolumeOperationKind;
 const { COPYING, STOPPING, SWAPPING } = VolumeOperationStep;
@@ -83,7 +83,9 @@ const isWithdrawn = (view: View, { value }: Stored<Operated>): boolean =>
 
 function whyNeedless(view: View, members: Members, operation: VolumeOperation): string | undefined {
   if (operation.kind === FAILOVER && !operation.isRevert) {
-    const back = members.find(({ value }) => value.unswapped === undefined && !isLost(view, value));
+    const back = members.find(
+      ({ value }) => value.unswapped === undefined && !isVolumeLost(view, value),
+    );
     if (back !== undefined) return `node ${back.value.home?.hostname ?? ''} is back with the data`;
     return members.some((member) => isWithdrawn(view, member))
       ? 'its old node may no longer be fenced'
@@ -162,7 +164,8 @@ type Change = Exclude<Decision, { readonly do: 'wait' | 'choose' }>;
 
 /** Unless the volume is lost, its own data is set aside, and has every write that a copy has. */
 function withEndangeredCopiesKept({ view }: Context, record: Operated): VolumeRecord {
-  if (isRestore(record.operation)) return isLost(view, record) ? withLastCopyKept(record) : record;
+  if (isRestore(record.operation))
+    return isVolumeLost(view, record) ? withLastCopyKept(record) : record;
   return record.operation.kind === FAILOVER ? withUnusedCopiesKept(record) : record;
 }
 

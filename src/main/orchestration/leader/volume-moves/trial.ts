@@ -1,4 +1,5 @@
 /** A move whose task cannot start on the new node goes back (VMOV12). */
+import { hasEnded, isWanted } from '../../../../shared/model/states.ts';
 import { millisOf } from '../../../../shared/model/time.ts';
 import type { Service } from '../../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
@@ -19,9 +20,9 @@ import {
   type Volume,
 } from '../../../workloads/volumes/moves/groups.ts';
 import { afterFailure, stranded } from '../../../workloads/volumes/moves/transitions.ts';
-import { isLost } from '../../../workloads/volumes/moves/wishes.ts';
+import { isVolumeLost } from '../../../workloads/volumes/moves/wishes.ts';
 import { volumeRecords } from '../../../workloads/volumes/stored.ts';
-import { hasEnded, isWanted, lastReportMs, newestFirst } from '../services/core/tasks.ts';
+import { lastReportMs, newestFirst } from '../services/core/tasks.ts';
 import { POLL_MS } from './choose.ts';
 import { type Action, after, type Context, NOTHING } from './context.ts';
 import { missingVolumeOf, wasInterrupted } from '../../../../shared/model/tasks/task-cause.ts';
@@ -149,7 +150,7 @@ export function watchTrial(context: Context, volume: Volume): Action {
       verdict: verdictOf(newestFirst(view.tasks.bySlot(service.id, slot)), sinceMs, env.nowMs()),
     }));
   const isOver =
-    env.nowMs() - sinceMs >= TRIAL_MS || members.some(({ value }) => isLost(view, value));
+    env.nowMs() - sinceMs >= TRIAL_MS || members.some(({ value }) => isVolumeLost(view, value));
   if (isOver || outcome === undefined || verdicts.every(({ verdict }) => verdict === 'started')) {
     return {
       write: (tx) => {

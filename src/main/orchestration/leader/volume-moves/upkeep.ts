@@ -3,6 +3,7 @@ import { backoffMs } from '../../../../shared/kit/backoff.ts';
 import { millisOf } from '../../../../shared/model/time.ts';
 import { MOVED_KEEP_MS } from '../../../../shared/model/data/volume-moves.ts';
 import { positionOfSetAside } from '../../../../shared/model/data/data-order.ts';
+import { isDrained } from '../../../../shared/model/states.ts';
 import { VolumeJobStatusState } from '../../../../shared/wire/gen/volume_jobs.ts';
 import {
   type SetAsideData,
@@ -14,10 +15,9 @@ import {
 import type { Stored } from '../../../cluster/store/record-kind.ts';
 import type { Volume } from '../../../workloads/volumes/moves/groups.ts';
 import { discardJobId, isTaken, setAsideJobId } from '../../../workloads/volumes/moves/jobs.ts';
-import { isHomeDrained, isLost } from '../../../workloads/volumes/moves/wishes.ts';
+import { isHomeDrained, isVolumeLost } from '../../../workloads/volumes/moves/wishes.ts';
 import { writeTransition } from '../../../workloads/volumes/moves/write.ts';
 import { volumeDiscards, volumeRecords } from '../../../workloads/volumes/stored.ts';
-import { isDrained } from '../services/core/tasks.ts';
 import { type Action, type Context, NOTHING } from './context.ts';
 
 const { DONE, FAILED } = VolumeJobStatusState;
@@ -50,7 +50,7 @@ function tend(context: Context, volume: Volume, data: SetAsideData): Action {
       data.reason === SetAsideDataReason.MOVED &&
       record.operation === undefined &&
       record.unconfirmed === undefined &&
-      !isLost(view, record);
+      !isVolumeLost(view, record);
     const againMs = millisOf(positionOfSetAside(data).latest) + MOVED_KEEP_MS;
     if (!mayExpire) return NOTHING;
     return againMs <= env.nowMs() ? replace(undefined, true) : { againMs };

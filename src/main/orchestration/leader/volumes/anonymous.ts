@@ -14,15 +14,7 @@ import { anonymousVolumesOf } from '../../../workloads/volumes/node-data/stored.
 import type { VolumeWait } from '../services/core/volume-wait.ts';
 import { rowsOf } from '../rows.ts';
 import { configOf } from '../services/core/rules.ts';
-import {
-  couldNotPrepare,
-  hasEnded,
-  isWanted,
-  newestFirst,
-  isDead,
-  isDrained,
-  lastReportMs,
-} from '../services/core/tasks.ts';
+import { couldNotPrepare, newestFirst, lastReportMs } from '../services/core/tasks.ts';
 import { hasStarted } from './evidence.ts';
 import { startsFirstByDefault } from '../../../../shared/model/services/routed-updates.ts';
 import { hasComposeDefaults } from '../../../../shared/model/compose-defaults.ts';
@@ -31,6 +23,7 @@ import { isWatched } from '../../../workloads/volumes/node-data/kept-volumes.ts'
 import { awaitedUntilMs } from './lost-anonymous.ts';
 import { bindingsOf, claimantOf } from '../../../workloads/volumes/bindings.ts';
 import { NODE_MESSAGE } from '../../../../shared/model/nodes/node-status.ts';
+import { hasEnded, isDead, isDrained, isWanted } from '../../../../shared/model/states.ts';
 import { CAUSE_WORDS } from '../../../../shared/model/tasks/task-cause.ts';
 import { placeOf } from '../../../workloads/volumes/stored.ts';
 import { UNLESS_BACK } from './pin.ts';
@@ -48,7 +41,8 @@ const REPORT_MS = 1000;
 export const hasAnonymousVolumes = (view: View, service: Service): boolean =>
   anonymousVolumesOf(view, service, { ofAnyImage: true }).length > 0;
 
-const hasData = (row: TaskRow): boolean => row.desiredState < TaskState.REMOVE && hasStarted(row);
+const mayHoldVolumes = (row: TaskRow): boolean =>
+  row.desiredState < TaskState.REMOVE && hasStarted(row);
 
 /** The task of a slot that must outlive the history limit, because it holds the volumes or names the watched host. */
 export const volumeHolderIn = (
@@ -57,7 +51,7 @@ export const volumeHolderIn = (
   rows: readonly TaskRow[],
 ): TaskRow | undefined =>
   hasAnonymousVolumes(view, service) || staysOnWatchedHost(service.spec)
-    ? newestFirst(rows).find(hasData)
+    ? newestFirst(rows).find(mayHoldVolumes)
     : undefined;
 
 /** The earlier tasks of the slot, newest first; none unless the service has anonymous volumes. */
@@ -77,7 +71,7 @@ function predecessorAmong(
   const isAlike = (other: TaskRow): boolean =>
     isSameContainer(other.shared().spec, row.shared().spec);
   const isRollback = ROLLED_BACK.has(service.updateStatus?.state);
-  const last = earlier.find((other) => hasData(other) && (!isRollback || isAlike(other)));
+  const last = earlier.find((other) => mayHoldVolumes(other) && (!isRollback || isAlike(other)));
   if (last === undefined || !isAlike(last)) return undefined;
   const config = configOf(service);
   const isDefault = startsFirstByDefault(service.spec, config);
@@ -101,7 +95,8 @@ function lastWriterAmong(
 ): TaskRow | undefined {
   // After a failed start-first update, the task that runs is not the newest.
   const last =
-    earlier.find((row) => hasData(row) && isWanted(row) && !hasEnded(row)) ?? earlier.find(hasData);
+    earlier.find((row) => mayHoldVolumes(row) && isWanted(row) && !hasEnded(row)) ??
+    earlier.find(mayHoldVolumes);
   if (last === undefined || !isWatched(view, last) || !mayKeepVolumes(view, service))
     return undefined;
   const config = configOf(service);

@@ -2,6 +2,7 @@
 import { deepEqual } from '../../../../shared/kit/deep-equal.ts';
 import { concurrencyOf, sharesData } from '../../../../shared/model/data/data-sharing.ts';
 import { dataBindsOf } from '../../../../shared/model/data/node-data.ts';
+import { hasEnded, isLive } from '../../../../shared/model/states.ts';
 import { type BindRecord, ServiceMountsRecord } from '../../../../shared/wire/gen/mounts.ts';
 import type { Service } from '../../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
@@ -24,7 +25,7 @@ import type {
   Write,
 } from '../../../cluster/store/controller.ts';
 import { isGlobal } from '../services/core/rules.ts';
-import { hasEnded, isLive, newestFirst } from '../services/core/tasks.ts';
+import { newestFirst } from '../services/core/tasks.ts';
 import { hasStarted } from './evidence.ts';
 import { noteStartedSources } from './source-pin.ts';
 import { locatesSources } from '../../../workloads/volumes/node-data/sources.ts';
@@ -146,7 +147,7 @@ function leavingWritersOf(view: View, record: BindRecord): readonly TaskRow[] {
   if (!isTentative(record)) return [];
   return nodesOfMachine(view, record.home?.nodeId ?? '')
     .flatMap(({ id }) => view.tasks.byNode(id))
-    .filter((row) => row.state >= TaskState.READY && mayHaveStarted(row))
+    .filter((row) => row.state >= TaskState.READY && mayHaveUsedMounts(row))
     .filter(
       (row) =>
         row.shared().serviceAnnotations.name === record.service && mountsPath(row, record.path),
@@ -164,7 +165,7 @@ function tasksOf(view: View, service: Service, slots: readonly number[]): readon
 }
 
 /** A node that is cut off may have started the task without reporting it. */
-const mayHaveStarted = (row: TaskRow): boolean =>
+const mayHaveUsedMounts = (row: TaskRow): boolean =>
   row.state >= TaskState.ASSIGNED &&
   (!hasEnded(row) || row.state === TaskState.ORPHANED || hasStarted(row));
 
@@ -181,7 +182,7 @@ function isNeeded(
   }
   return rows.some(
     (row) =>
-      (record.readonly ? isLive(row) : mayHaveStarted(row)) &&
+      (record.readonly ? isLive(row) : mayHaveUsedMounts(row)) &&
       isSameMachine(view, homeId, row.nodeId) &&
       mountsPath(row, record.path),
   );

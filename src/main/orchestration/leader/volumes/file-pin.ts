@@ -13,9 +13,10 @@ import {
   waysToUntie,
 } from '../../../workloads/volumes/node-data/file-copies.ts';
 import { nodesText } from '../../../workloads/volumes/node-data/find-sources.ts';
-import { couldNotPrepare, hasEnded, isWanted, newestFirst } from '../services/core/tasks.ts';
+import { couldNotPrepare, newestFirst } from '../services/core/tasks.ts';
 import { narrow, nowhere, type Pin } from './pin.ts';
 import type { Claimant } from '../../../../shared/model/data/data.ts';
+import { hasEnded, isWanted } from '../../../../shared/model/states.ts';
 
 function tasksMounting(
   view: View,

@@ -4,6 +4,7 @@ import { needsOneHost, nodesOfGroup } from '../../../../shared/model/data/data-g
 import { claimantOfSlot } from '../../../../shared/model/data/data.ts';
 import { containerLabelsOf, joinsOf } from '../../../../shared/model/tasks/host-access.ts';
 import { isAvailable } from '../../../../shared/model/nodes/node-status.ts';
+import { hasEnded, isWanted } from '../../../../shared/model/states.ts';
 import { CAUSE_WORDS } from '../../../../shared/model/tasks/task-cause.ts';
 import type { Node, Service } from '../../../../shared/wire/gen/objects.ts';
 import { NodeSpecAvailability, type TaskSpec } from '../../../../shared/wire/gen/specs.ts';
@@ -12,7 +13,7 @@ import type { TaskRow, View } from '../../../cluster/store/view.ts';
 import { volumeLackedBy } from '../../../workloads/volumes/holders.ts';
 import { hostGroupOf } from '../../../workloads/volumes/host-groups.ts';
 import { nodesOfMachine } from '../../../workloads/volumes/machines.ts';
-import { hasEnded, isLost, isWanted } from '../services/core/tasks.ts';
+import { isLost } from '../services/core/tasks.ts';
 import { hasAnonymousVolumes, volumeHolderIn } from './anonymous.ts';
 import { dataPinOf } from './data-pin.ts';
 import { NO_PIN, type Pin } from './pin.ts';

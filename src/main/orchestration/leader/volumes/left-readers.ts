@@ -20,7 +20,7 @@ function firstWrites(view: View, service: Service): ReadonlySet<string> {
 }
 
 /** Whether the task's successor would get the volume on another node. */
-function isAway(view: View, row: TaskRow, name: string): boolean {
+function isVolumeElsewhere(view: View, row: TaskRow, name: string): boolean {
   const task = claimantOf(row);
   const isBound = bindingsOf(view, task).some((each) => each.name === name && each.record);
   const { homes, problem } = dataPinOf(view, task);
@@ -40,6 +40,8 @@ export function readersLeftBy(view: View, serviceId: string): readonly string[] 
     )
     .map(({ annotations }) => annotations.name);
   return names.flatMap((name) =>
-    placedTasks(view, readers, name).flatMap((row) => (isAway(view, row, name) ? row.id : [])),
+    placedTasks(view, readers, name).flatMap((row) =>
+      isVolumeElsewhere(view, row, name) ? row.id : [],
+    ),
   );
 }

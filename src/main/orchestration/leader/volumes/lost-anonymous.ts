@@ -10,6 +10,7 @@ import {
 import { millisOf } from '../../../../shared/model/time.ts';
 import { canBeRefilled } from '../../../../shared/model/data/volume-place.ts';
 import { isSticky } from '../../../../shared/model/data/volumes.ts';
+import { isAlive, isDrained, isWanted } from '../../../../shared/model/states.ts';
 import type { AnonymousRecord } from '../../../../shared/wire/gen/mounts.ts';
 import type { Node, Service } from '../../../../shared/wire/gen/objects.ts';
 import type { VolumeRecord } from '../../../../shared/wire/gen/volume_records.ts';
@@ -18,7 +19,7 @@ import type { View } from '../../../cluster/store/view.ts';
 import { bindingsOf } from '../../../workloads/volumes/bindings.ts';
 import { hostGroupOf } from '../../../workloads/volumes/host-groups.ts';
 import { isSameMachine } from '../../../workloads/volumes/machines.ts';
-import { homeNodesOf, isLost, isUp } from '../../../workloads/volumes/moves/wishes.ts';
+import { homeNodesOf, isVolumeLost } from '../../../workloads/volumes/moves/wishes.ts';
 import { leaveBehind } from '../../../workloads/volumes/node-data/attach.ts';
 import { tiesOf } from '../../../workloads/volumes/node-data/binds.ts';
 import {
@@ -28,7 +29,6 @@ import {
   keptSlotsOf,
   volumeRecordOf,
 } from '../../../workloads/volumes/node-data/kept-volumes.ts';
-import { isDrained, isWanted } from '../services/core/tasks.ts';
 import { settingsOf, volumeRecords } from '../../../workloads/volumes/stored.ts';
 
 /** A host that was shut down cleanly is probably rebooting. */
@@ -54,7 +54,9 @@ function essentialHomesOf(view: View, task: Claimant): readonly (string | undefi
   const volumes = bindingsOf(view, task)
     .flatMap(({ record }) => record?.value ?? [])
     .filter((record) => isSticky(record.mode) && !isExpendable(view, record))
-    .filter((record) => !(isLost(view, record) && canBeRefilled(record, settingsOf(view, record))));
+    .filter(
+      (record) => !(isVolumeLost(view, record) && canBeRefilled(record, settingsOf(view, record))),
+    );
   return [...volumes, ...tiesOf(view, task)].map(({ home }) => home?.nodeId);
 }
 
@@ -80,7 +82,7 @@ function verdictOn(
   if (service === undefined) return record === undefined ? 'forget' : 'keep';
   // The entry of a removed volume stays, so that a repeated report does not record that volume again.
   if (kept.isDetached || record?.home === undefined) return 'keep';
-  if (homeNodesOf(view, record).some(isUp)) return 'keep';
+  if (homeNodesOf(view, record).some(isAlive)) return 'keep';
   const slot = { service, slot: kept.slot };
   return isExpendable(view, record) && mayLeaveHome(view, slot, record, timing) ? 'leave' : 'wait';
 }
@@ -128,7 +130,7 @@ export function lostAnonymousVolumes(
           enqueue(id);
         }
         const isRemoval = change.action === 'remove';
-        if (change.kind === 'node') concernsAll ||= isRemoval || !isUp(change.object);
+        if (change.kind === 'node') concernsAll ||= isRemoval || !isAlive(change.object);
         else if (change.kind === 'service' || volumeRecords.of(change) !== undefined)
           concernsAll ||= isRemoval;
       }

@@ -3,6 +3,7 @@ import { sharesData } from '../../../../shared/model/data/data-sharing.ts';
 import { claimantOfSlot } from '../../../../shared/model/data/data.ts';
 import { millisOf, timestampOf } from '../../../../shared/model/time.ts';
 import { isSticky } from '../../../../shared/model/data/volumes.ts';
+import { hasEnded, isWanted } from '../../../../shared/model/states.ts';
 import type { Node, Service } from '../../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
 import {
@@ -23,7 +24,7 @@ import { placedTasks } from '../../../workloads/volumes/mounts.ts';
 import { causeToMove } from '../../../workloads/volumes/moves/wishes.ts';
 import { hasRemovedData } from '../../../workloads/volumes/removed-data.ts';
 import { placeOf, rehomed } from '../../../workloads/volumes/stored.ts';
-import { hasEnded, isWanted, lastReportMs, newestFirst } from '../services/core/tasks.ts';
+import { lastReportMs, newestFirst } from '../services/core/tasks.ts';
 import { inUseOn, newRecord, withUser } from './claim.ts';
 import { hasPrepared, hasStarted } from './evidence.ts';
 import { missingVolumeOf } from '../../../../shared/model/tasks/task-cause.ts';

@@ -26,7 +26,7 @@ import { bindingsOf } from '../../../workloads/volumes/bindings.ts';
 import { nodesOfMachine } from '../../../workloads/volumes/machines.ts';
 import {
   isGathering,
-  isLost,
+  isVolumeLost,
   mayMove,
   outlastsDrain,
   remainingCopies,
@@ -92,7 +92,7 @@ export function pinOf(view: View, claimant: Claimant): Pin {
   if (held !== undefined) {
     const doubt = held.operation
       ? undefined
-      : unconfirmedDoubt(held, isLost(view, held), () => knownVolumes(view));
+      : unconfirmedDoubt(held, isVolumeLost(view, held), () => knownVolumes(view));
     const why = doubt === undefined ? `, which is ${operationText(held)}` : `: ${doubtText(doubt)}`;
     const problem = `${CAUSE_WORDS.volume}${held.name}${why}${failoverHint(view, held)}`;
     return { homes: [], preferred: undefined, lead: problem, problem };
@@ -113,7 +113,7 @@ export function pinOf(view: View, claimant: Claimant): Pin {
     const moving =
       bound.find(({ operation }) => operation !== undefined) ??
       volumes.find((each) => isGathering(view, each))?.value;
-    const lost = [first, ...others].find((record) => isLost(view, record));
+    const lost = [first, ...others].find((record) => isVolumeLost(view, record));
     if (lost !== undefined && lost.operation === undefined) {
       const where = `${CAUSE_WORDS.volume}${lost.name}, which is on node ${hostnameOf(view, lost)}`;
       const advice = `${recoveryAdvice(view, lost, true)}${failoverHint(view, lost)}`;
@@ -146,7 +146,7 @@ export function pinOf(view: View, claimant: Claimant): Pin {
     const problem = `${CAUSE_WORDS.volume}${first.name}, which is ${operationText(first)}${failoverHint(view, first)}`;
     return { ...pin, problem };
   }
-  if (mayMove(first) && !isLost(view, first) && !nodes.some(matches)) {
+  if (mayMove(first) && !isVolumeLost(view, first) && !nodes.some(matches)) {
     const problem = `${CAUSE_WORDS.volume}${first.name}, which is moving from ${hostnameOf(view, first)}: waiting for its turn`;
     return { ...pin, problem };
   }
@@ -173,7 +173,7 @@ function stillServingHint(view: View, { home, state, operation }: VolumeRecord):
 function failoverHint(view: View, record: VolumeRecord): string {
   const [copy] = remainingCopies(view, record);
   const isRecovering = record.operation !== undefined && record.operation.error === '';
-  if (copy === undefined || isRecovering || !isLost(view, record)) return '';
+  if (copy === undefined || isRecovering || !isVolumeLost(view, record)) return '';
   const after = isFailoverReady(record) ? record.lease?.after : undefined;
   if (after !== undefined)
     return `. It fails over to its copy once the node has been silent for ${durationText(after)}`;

@@ -14,6 +14,7 @@ import {
   type VolumeRecord,
 } from '../../../../shared/wire/gen/volume_records.ts';
 import { needsOf } from '../../../../shared/model/depends-on.ts';
+import { isDrained, isWanted } from '../../../../shared/model/states.ts';
 import type { TaskRow, View } from '../../../cluster/store/view.ts';
 import { bindingsOf, claimantOf } from '../../../workloads/volumes/bindings.ts';
 import { hostGroupOf } from '../../../workloads/volumes/host-groups.ts';
@@ -25,7 +26,6 @@ import {
   stopsWithStack,
 } from '../../../workloads/volumes/moves/stack-halt.ts';
 import { outlastsDrain } from '../../../workloads/volumes/moves/wishes.ts';
-import { isDrained, isWanted } from '../services/core/tasks.ts';
 
 /** A task that has to end first, and when the wait for it ends anyway. */
 export type EarlierTask = { readonly id: string; readonly untilMs: number };

@@ -2,6 +2,7 @@
 import { hasMountAbility } from '../../../../shared/model/data/mount-labels.ts';
 import { millisOf, timestampOf } from '../../../../shared/model/time.ts';
 import { canBeRefilled } from '../../../../shared/model/data/volume-place.ts';
+import { isAlive } from '../../../../shared/model/states.ts';
 import type { SentChanges } from '../../../../shared/wire/gen/consequences.ts';
 import { NodeStatusState } from '../../../../shared/wire/gen/types.ts';
 import {
@@ -18,7 +19,7 @@ import type { View } from '../../../cluster/store/view.ts';
 import type { VolumeInventory } from '../../../workloads/volumes/inventory.ts';
 import { volumeOf } from '../../../workloads/volumes/moves/begin.ts';
 import { taskGroupOf, slotsOfAll, type Volume } from '../../../workloads/volumes/moves/groups.ts';
-import { homeNodesOf, isUp } from '../../../workloads/volumes/moves/wishes.ts';
+import { homeNodesOf } from '../../../workloads/volumes/moves/wishes.ts';
 import { reset } from '../../../workloads/volumes/operations.ts';
 import { emptyArchiveFor, showsOnlySentFiles } from '../../../workloads/volumes/only-sent-files.ts';
 import { settingsOf, volumeRecords } from '../../../workloads/volumes/stored.ts';
@@ -87,7 +88,7 @@ export function sentDirectories(
       if (volume === undefined) return void dueMs.delete(id);
       const { name, state, operation, refilledAt, hasOnlySentFiles } = volume.value;
       const nowMs = env.nowMs();
-      const home = store.head((view) => homeNodesOf(view, volume.value).find(isUp));
+      const home = store.head((view) => homeNodesOf(view, volume.value).find(isAlive));
       if (refilledAt !== undefined && nowMs >= millisOf(refilledAt) + REPORTED_MS) {
         yield change(id, { refilledAt: undefined });
       } else if (home === undefined && hasOnlySentFiles) {

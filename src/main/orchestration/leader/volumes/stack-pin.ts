@@ -3,6 +3,7 @@ import { GROUP_CONSTRAINTS_LABEL } from '../../../../shared/model/data/data-grou
 import { concurrencyOf } from '../../../../shared/model/data/data-sharing.ts';
 import { claimantOfSlot } from '../../../../shared/model/data/data.ts';
 import { constraintTest } from '../../../../shared/model/placement/constraints.ts';
+import { isWanted } from '../../../../shared/model/states.ts';
 import { CAUSE_WORDS } from '../../../../shared/model/tasks/task-cause.ts';
 import { stackOf } from '../../../../shared/stack/labels.ts';
 import type { Node, Service } from '../../../../shared/wire/gen/objects.ts';
@@ -10,7 +11,6 @@ import type { TaskRow, View } from '../../../cluster/store/view.ts';
 import { claimantOf } from '../../../workloads/volumes/bindings.ts';
 import { groupMembersOf } from '../../../workloads/volumes/host-groups.ts';
 import { stackCopiedVolumesOf } from '../../../workloads/volumes/stored.ts';
-import { isWanted } from '../services/core/tasks.ts';
 import { homesOf } from './data-pin.ts';
 import { narrow, type Pin } from './pin.ts';
 

@@ -10,8 +10,8 @@ import type { Change, Store } from '../../../cluster/store/transaction.ts';
 import type { TaskRow, View } from '../../../cluster/store/view.ts';
 import { claimantOf } from '../../../workloads/volumes/bindings.ts';
 import { nodesOfMachine } from '../../../workloads/volumes/machines.ts';
-import { hasEnded, isWanted } from '../services/core/tasks.ts';
 import { isRun, SHARES_VOLUMES_LABEL } from '../../../../shared/model/services/runs.ts';
+import { hasEnded, isWanted } from '../../../../shared/model/states.ts';
 
 /** Whether the leader wrote its end. Its node then never reports when the container has stopped. */
 export const isPresumedEnded = ({ state, message }: TaskRow): boolean =>

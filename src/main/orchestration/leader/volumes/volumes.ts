@@ -4,6 +4,7 @@ import { type Claimant, claimantOfSlot } from '../../../../shared/model/data/dat
 import { millisOf } from '../../../../shared/model/time.ts';
 import { type VolumeName, volumeNameOf } from '../../../../shared/model/data/volume-names.ts';
 import { localVolumesOf } from '../../../../shared/model/data/volumes.ts';
+import { hasEnded, isWanted } from '../../../../shared/model/states.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
 import {
   type VolumeRecord,
@@ -20,7 +21,7 @@ import type {
   Reconciliation,
   Enqueue,
 } from '../../../cluster/store/controller.ts';
-import { hasEnded, isWanted, lastReportMs } from '../services/core/tasks.ts';
+import { lastReportMs } from '../services/core/tasks.ts';
 import { eachTask, type Part } from '../rows.ts';
 import { hasPrepared } from './evidence.ts';
 import { confirmForWriter, type Edit, enlist, nextEdit } from './observe.ts';

@@ -4,7 +4,7 @@ import { isSameContainer, protectionText } from '../../../../shared/model/data/n
 import { stackOf } from '../../../../shared/stack/labels.ts';
 import type { AnonymousRecord } from '../../../../shared/wire/gen/mounts.ts';
 import type { Service } from '../../../../shared/wire/gen/objects.ts';
-import { isDrained, newestFirst } from '../../../orchestration/leader/services/core/tasks.ts';
+import { newestFirst } from '../../../orchestration/leader/services/core/tasks.ts';
 import { hasStarted } from '../../../orchestration/leader/volumes/evidence.ts';
 import type { View } from '../../../cluster/store/view.ts';
 import { isSameMachine } from '../../../workloads/volumes/machines.ts';
@@ -19,8 +19,8 @@ import {
   volumeRecordOf,
 } from '../../../workloads/volumes/node-data/kept-volumes.ts';
 import { keepsWrites } from '../../../../shared/model/data/sent-masks.ts';
+import { isAlive, isDrained } from '../../../../shared/model/states.ts';
 import { millisOf } from '../../../../shared/model/time.ts';
-import { isUp } from '../../../workloads/volumes/moves/wishes.ts';
 import { RECENT_MS } from '../windows.ts';
 
 /** Nothing can be repaired in the running service, so the problem ends by itself. */
@@ -88,7 +88,7 @@ function detached(view: View, kept: AnonymousRecord, nowMs: number): Found[] {
   const { name } = service.spec.annotations;
   const reason =
     `its task started without the data in ${target}, which is in an anonymous volume on node ${home.hostname}. ` +
-    `${isUp(node) ? 'Adopt' : 'When that node is back, adopt'} the volume to return to that data, or delete it with ` +
+    `${isAlive(node) ? 'Adopt' : 'When that node is back, adopt'} the volume to return to that data, or delete it with ` +
     `"${skeinCommand('volume', 'rm', volume)}"`;
   const command = skeinCommand('volume', 'adopt', volume, home.hostname);
   const object = { kind: 'service', objectId: service.id, name, stack: stackOf(service) } as const;

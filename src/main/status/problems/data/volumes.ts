@@ -44,8 +44,7 @@ import {
 } from '../../../workloads/volumes/backup-state.ts';
 import {
   causeToMove,
-  isLost,
-  isUp,
+  isVolumeLost,
   remainingCopies,
 } from '../../../workloads/volumes/moves/wishes.ts';
 import { settingsOf, volumeRecords } from '../../../workloads/volumes/stored.ts';
@@ -65,6 +64,7 @@ import { knownVolumes } from '../../../workloads/volumes/known-volumes.ts';
 import { titleAmong, withTitles } from '../../../../shared/model/data/volume-titles.ts';
 import { anonymousMounts } from '../../../workloads/volumes/node-data/kept-volumes.ts';
 import { restoreAdvice } from '../../../../shared/model/data/restore-advice.ts';
+import { isAlive } from '../../../../shared/model/states.ts';
 import { GRACE_MS, RECENT_MS } from '../windows.ts';
 
 /** In addition to two intervals, for a copy that takes longer than a short interval. */
@@ -171,7 +171,7 @@ const isPulling = (record: VolumeRecord, nowMs: number): boolean =>
 const isUsed = (view: View, volume: Volume): boolean => slotsOf(view, volume).length > 0;
 
 const canFailOver = (view: View, record: VolumeRecord): boolean =>
-  remainingCopies(view, record).some(({ place }) => isUp(view.nodes.get(place.nodeId)));
+  remainingCopies(view, record).some(({ place }) => isAlive(view.nodes.get(place.nodeId)));
 
 function recoveryCommand(view: View, record: VolumeRecord): string {
   if (canFailOver(view, record)) return skeinCommand('volume', 'failover', record.name);
@@ -198,7 +198,7 @@ function* ofFailover(view: View, volume: Volume, nowMs: number): Iterable<Findin
   }
   if (obstacle === undefined || operation?.error === '' || !isUsed(view, volume)) return;
   const sinceMs = millisOf(obstacle.since);
-  if (isLost(view, record)) {
+  if (isVolumeLost(view, record)) {
     // After a restore of the cluster, "volume-unconfirmed" says what to do.
     if (record.unconfirmed !== undefined && !canFailOver(view, record)) return;
     const warning = undoWarning(record);
@@ -274,7 +274,7 @@ function* ofPlace(view: View, { value: record }: Volume): Iterable<Finding> {
   const doubts = [
     [
       'volume-unconfirmed',
-      unconfirmedDoubt(record, isLost(view, record), volumes),
+      unconfirmedDoubt(record, isVolumeLost(view, record), volumes),
       record.unconfirmed,
     ],
     ['volume-diverged', divergedDoubt(record, volumes), record],

@@ -4,6 +4,7 @@ import { DISCARD_PORT } from '../../../../shared/host/tcp-probe.ts';
 import { TUNNEL_PORT, WIREGUARD_PORT } from '../../../../shared/model/networks/tunnels.ts';
 import { meshAddress } from '../../../../shared/model/nodes/engines.ts';
 import { isRestarting } from '../../../../shared/model/nodes/node-status.ts';
+import { isNodeOrEngineDown } from '../../../../shared/model/tasks/task-condition.ts';
 import { millisOf } from '../../../../shared/model/time.ts';
 import { Code, hasCode } from '../../../../shared/rpc/errors.ts';
 import type { Node } from '../../../../shared/wire/gen/objects.ts';
@@ -14,7 +15,6 @@ import type { View } from '../../../cluster/store/view.ts';
 import { nodesOfMachine } from '../../../workloads/volumes/machines.ts';
 import { ask } from '../ask.ts';
 import type { ProblemsContext } from '../context.ts';
-import { isDown } from '../nodes/nodes.ts';
 import type { Found, ProblemSource, SourceReport } from '../source.ts';
 import { GRACE_MS } from '../windows.ts';
 
@@ -110,7 +110,7 @@ function problemOf(node: Node, paths: readonly BrokenPath[], view: View, nowMs: 
 }
 
 const shouldAnswer = (node: Node | undefined): boolean =>
-  node !== undefined && !isDown(node) && !isRestarting(node);
+  node !== undefined && !isNodeOrEngineDown(node) && !isRestarting(node);
 
 export function brokenPaths(context: Context): ProblemSource {
   let listed = new Map<string, Found>();

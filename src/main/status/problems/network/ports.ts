@@ -10,7 +10,11 @@ import {
 import { portLabel } from '../../../../shared/model/networks/port-options.ts';
 import { isEngineNode } from '../../../../shared/model/nodes/engines.ts';
 import { ANY_ROUTE } from '../../../../shared/model/routes/http-routes.ts';
-import { isBackend, trafficClass } from '../../../../shared/model/tasks/task-condition.ts';
+import {
+  isBackend,
+  isNodeOrEngineDown,
+  trafficClass,
+} from '../../../../shared/model/tasks/task-condition.ts';
 import { millisOf } from '../../../../shared/model/time.ts';
 import type { Service } from '../../../../shared/wire/gen/objects.ts';
 import type { NodePorts } from '../../../../shared/wire/gen/routes.ts';
@@ -22,7 +26,6 @@ import { Firewalls } from './blocked-ports.ts';
 import type { ProblemsContext } from '../context.ts';
 import { reportedEntryNodes } from './entry-nodes.ts';
 import { eachInTurns } from '../in-turns.ts';
-import { isDown } from '../nodes/nodes.ts';
 import { aboutService } from '../services/describe.ts';
 import type { Found, ProblemSource, SourceReport } from '../source.ts';
 import {
@@ -47,7 +50,7 @@ export function meshOf(view: View, reported: readonly NodePorts[]): PortMesh {
     return new PortMesh(nodes, reported);
   }
   const onEngines = nodes
-    .filter((node) => isEngineNode(node) && !isDown(node))
+    .filter((node) => isEngineNode(node) && !isNodeOrEngineDown(node))
     .flatMap(({ id }) => view.tasks.byNode(id).map(({ serviceId }) => serviceId));
   return new PortMesh(nodes, reported, new Set(onEngines));
 }

@@ -8,10 +8,10 @@ import {
   isPlainByOmission,
   isPublicIpv4,
 } from '../../../../shared/model/networks/network-encryption.ts';
+import { hasEnded } from '../../../../shared/model/states.ts';
 import type { Network } from '../../../../shared/wire/gen/objects.ts';
 import { NodeSpecAvailability } from '../../../../shared/wire/gen/specs.ts';
 import { NodeStatusState } from '../../../../shared/wire/gen/types.ts';
-import { hasEnded } from '../../../orchestration/leader/services/core/tasks.ts';
 import type { View } from '../../../cluster/store/view.ts';
 import type { ProblemsContext } from '../context.ts';
 import type { Found, ProblemSource, SourceReport } from '../source.ts';

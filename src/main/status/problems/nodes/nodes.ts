@@ -2,28 +2,22 @@
 import { nodeName, skeinCommand } from '../../../../shared/client/diagnosis/diagnosis.ts';
 import { engineOutageOf, outageMessage } from '../../../../shared/model/nodes/engine-outage.ts';
 import { NODE_MESSAGE } from '../../../../shared/model/nodes/node-status.ts';
+import { hasEnded, isDrained } from '../../../../shared/model/states.ts';
+import { isNodeOrEngineDown } from '../../../../shared/model/tasks/task-condition.ts';
 import { millisOf } from '../../../../shared/model/time.ts';
 import type { Node } from '../../../../shared/wire/gen/objects.ts';
 import { NodeRole, NodeStatusState } from '../../../../shared/wire/gen/types.ts';
-import {
-  hasEnded,
-  isDrained,
-  wasPlaced,
-} from '../../../orchestration/leader/services/core/tasks.ts';
+import { wasPlaced } from '../../../orchestration/leader/services/core/tasks.ts';
 import type { Change } from '../../../cluster/store/transaction.ts';
 import type { View } from '../../../cluster/store/view.ts';
 import type { StoreContext } from '../context.ts';
 import { eachInTurns } from '../in-turns.ts';
 import type { Found, ProblemSource, SourceReport } from '../source.ts';
 
-/** The description keeps an engine's outage while a new leader has the node as unknown. */
-export const isDown = (node: Node | undefined): boolean =>
-  node?.status.state === NodeStatusState.DOWN || engineOutageOf(node?.description) !== undefined;
-
 /** A worker that has left, or was drained for maintenance, is down on purpose. */
 export const isDownProblem = (node: Node | undefined): boolean =>
   node !== undefined &&
-  isDown(node) &&
+  isNodeOrEngineDown(node) &&
   (node.role === NodeRole.MANAGER ||
     (!isDrained(node) && node.status.message !== NODE_MESSAGE.departed));
 

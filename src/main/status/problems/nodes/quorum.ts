@@ -1,13 +1,13 @@
 /** Whether this manager has a leader, and whether the leader reaches the other managers. */
 import { nodeName, skeinCommand } from '../../../../shared/client/diagnosis/diagnosis.ts';
 import { isRestarting } from '../../../../shared/model/nodes/node-status.ts';
+import { isNodeOrEngineDown } from '../../../../shared/model/tasks/task-condition.ts';
 import { millisOf } from '../../../../shared/model/time.ts';
 import { SERVICES } from '../../../../shared/wire/gen/services.ts';
 import { NodeRole, RaftMemberStatusReachability } from '../../../../shared/wire/gen/types.ts';
 import { ask, ASK_TIMEOUT_MS } from '../ask.ts';
 import type { ProblemsContext } from '../context.ts';
 import { whyManagerStopped } from './node-faults.ts';
-import { isDown } from './nodes.ts';
 import type { Found, ProblemSource, SourceReport } from '../source.ts';
 
 const POLL_MS = 2000;
@@ -117,7 +117,7 @@ export function unreachableManagers(context: ProblemsContext): ProblemSource {
     const unreachable = nodes.filter(
       (node) =>
         node.managerStatus?.reachability === RaftMemberStatusReachability.UNREACHABLE &&
-        !isDown(node) &&
+        !isNodeOrEngineDown(node) &&
         whyManagerStopped(node) === undefined &&
         !isRestarting(node),
     );

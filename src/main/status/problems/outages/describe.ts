@@ -8,6 +8,7 @@ import { isSticky } from '../../../../shared/model/data/volumes.ts';
 import { hostDate } from '../../../../shared/model/host-time.ts';
 import { sentence } from '../../../../shared/model/monitoring/sentence.ts';
 import { NODE_MESSAGE } from '../../../../shared/model/nodes/node-status.ts';
+import { isDrained } from '../../../../shared/model/states.ts';
 import { durationMs, millisOf, timestampOf } from '../../../../shared/model/time.ts';
 import { stackOf } from '../../../../shared/stack/labels.ts';
 import type { Service } from '../../../../shared/wire/gen/objects.ts';
@@ -22,8 +23,7 @@ import {
   VolumeRecordState,
 } from '../../../../shared/wire/gen/volume_records.ts';
 import type { View } from '../../../cluster/store/view.ts';
-import { isDrained } from '../../../orchestration/leader/services/core/tasks.ts';
-import { isLost, remainingCopies } from '../../../workloads/volumes/moves/wishes.ts';
+import { isVolumeLost, remainingCopies } from '../../../workloads/volumes/moves/wishes.ts';
 import { volumePolicies, volumeRecords } from '../../../workloads/volumes/stored.ts';
 import { addressesOf } from './sites.ts';
 
@@ -115,7 +115,7 @@ function drainedHome(view: View, { code, name: service }: Problem) {
     const stays = isSticky(mode) && operation === undefined && outcome?.gaveUp !== true;
     if (!stays || !users.some((user) => user.service === service)) continue;
     const node = view.nodes.get(home?.nodeId ?? '');
-    if (node === undefined || !isDrained(node) || isLost(view, value)) continue;
+    if (node === undefined || !isDrained(node) || isVolumeLost(view, value)) continue;
     return {
       cause: sentence`${nodeName(node)} is drained and has volume ${name}`,
       next: sentence`it returns when ${nodeName(node)} is active again`,
@@ -142,7 +142,7 @@ function strandedVolumes(view: View, down: readonly Down[]): VolumeRecord[] {
     .map(({ value }) => value)
     .filter(({ state }) => state === VolumeRecordState.BOUND)
     .filter(({ users }) => users.some(({ service }) => names.has(service)))
-    .filter((record) => isLost(view, record))
+    .filter((record) => isVolumeLost(view, record))
     .toSorted((a, b) => byAlphabet(a.name, b.name));
 }
 

@@ -2,7 +2,8 @@
 import { taskCount } from '../../../../shared/client/consequences/facts.ts';
 import { nodeName } from '../../../../shared/client/diagnosis/diagnosis.ts';
 import { operationTitle } from '../../../../shared/model/data/volume-moves.ts';
-import { isNodeDown } from '../../../../shared/model/tasks/task-condition.ts';
+import { isDrained } from '../../../../shared/model/states.ts';
+import { isNodeOrEngineDown } from '../../../../shared/model/tasks/task-condition.ts';
 import { millisOf } from '../../../../shared/model/time.ts';
 import type { Service } from '../../../../shared/wire/gen/objects.ts';
 import { TaskState, UpdateStatusUpdateState } from '../../../../shared/wire/gen/types.ts';
@@ -11,7 +12,6 @@ import {
   VolumeOperationKind,
 } from '../../../../shared/wire/gen/volume_records.ts';
 import type { TaskRow, View } from '../../../cluster/store/view.ts';
-import { isDrained } from '../../../orchestration/leader/services/core/tasks.ts';
 import { volumeRecords } from '../../../workloads/volumes/stored.ts';
 
 const { RUNNING, REJECTED } = TaskState;
@@ -29,7 +29,7 @@ export function servedOf(view: View, row: TaskRow): Served | undefined {
   // It failed before it was healthy.
   if (state > RUNNING && message === 'starting') return undefined;
   const node = view.nodes.get(nodeId);
-  const changed = () => (node !== undefined && isNodeDown(node) ? node : row.toTask()).meta;
+  const changed = () => (node !== undefined && isNodeOrEngineDown(node) ? node : row.toTask()).meta;
   const untilMs = state === RUNNING ? millisOf(changed().updatedAt) : row.appliedAtMs;
   return { slot, nodeId, createdAtMs, specVersion, untilMs };
 }
@@ -57,7 +57,7 @@ export type Operation = {
 /** The planned operation that has stopped the service's tasks. */
 export function operationOf(view: View, service: Service, nodeId: string): Operation | undefined {
   const node = view.nodes.get(nodeId);
-  if (isNodeDown(node)) return undefined;
+  if (isNodeOrEngineDown(node)) return undefined;
   if (node !== undefined && isDrained(node))
     return { name: 'drain', text: `since node ${nodeName(node)} was drained` };
   for (const { value } of volumeRecords.all(view)) {

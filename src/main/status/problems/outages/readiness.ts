@@ -6,7 +6,7 @@ import { taskCount } from '../../../../shared/client/consequences/facts.ts';
 import { skeinCommand } from '../../../../shared/client/diagnosis/diagnosis.ts';
 import { isServer } from '../../../../shared/model/services/servers.ts';
 import { wasInterrupted } from '../../../../shared/model/tasks/task-cause.ts';
-import { isNodeDown, isServing } from '../../../../shared/model/tasks/task-condition.ts';
+import { isNodeOrEngineDown, isServing } from '../../../../shared/model/tasks/task-condition.ts';
 import type { Service } from '../../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
 import type { Change } from '../../../cluster/store/transaction.ts';
@@ -94,7 +94,8 @@ export class Readiness implements ProblemSource {
           this.#sites = undefined;
           this.#dirty.add(change.object.id);
         } else if (change.kind === 'node' && change.action === 'update') {
-          if (isNodeDown(change.old) !== isNodeDown(change.object)) this.#markFor(change.object.id);
+          if (isNodeOrEngineDown(change.old) !== isNodeOrEngineDown(change.object))
+            this.#markFor(change.object.id);
         }
       }
     });

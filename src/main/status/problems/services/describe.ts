@@ -25,6 +25,7 @@ import {
 import { isCrash, type ProblemCode } from '../../../../shared/model/monitoring/problems.ts';
 import { rollbackCauseOf } from '../../../../shared/model/services/rollback-cause.ts';
 import { isServer } from '../../../../shared/model/services/servers.ts';
+import { isWanted } from '../../../../shared/model/states.ts';
 import { millisOf } from '../../../../shared/model/time.ts';
 import { stackOf } from '../../../../shared/stack/labels.ts';
 import type { Node, Service } from '../../../../shared/wire/gen/objects.ts';
@@ -32,20 +33,17 @@ import { TaskState, UpdateStatusUpdateState } from '../../../../shared/wire/gen/
 import { overrunMs } from '../../../orchestration/leader/schedule/run.ts';
 import type { Rules } from '../../../orchestration/leader/services/core/rules.ts';
 import { gateOf } from '../../../orchestration/leader/services/core/survey.ts';
-import {
-  endedByItself,
-  isWanted,
-  newestFirst,
-} from '../../../orchestration/leader/services/core/tasks.ts';
+import { endedByItself, newestFirst } from '../../../orchestration/leader/services/core/tasks.ts';
 import { releasesOf } from '../../../workloads/releases/stored.ts';
 import type { TaskRow, View } from '../../../cluster/store/view.ts';
-import { downText, isDown, isDownProblem } from '../nodes/nodes.ts';
+import { downText, isDownProblem } from '../nodes/nodes.ts';
 import { releaseAdvice } from '../running-release.ts';
 import type { Found } from '../source.ts';
 import { RECENT_MS } from '../windows.ts';
 import type { Finding } from './slot.ts';
 import { reportsOf } from '../../../workloads/volumes/locate.ts';
 import { wasInterrupted } from '../../../../shared/model/tasks/task-cause.ts';
+import { isNodeOrEngineDown } from '../../../../shared/model/tasks/task-condition.ts';
 
 /** A frequent job may skip a few runs without being stuck. */
 const OVERRUN_MS = 600_000;
@@ -178,7 +176,11 @@ function ofFailedMigration(subject: Subject, finding: Finding): Words {
   }
   const node = view.nodes.get(row.nodeId);
   const where = node === undefined ? '' : ` on node ${nodeName(node)}`;
-  const why = wasInterrupted(row) ? `: ${row.err}` : isDown(node) ? ', which is down' : '';
+  const why = wasInterrupted(row)
+    ? `: ${row.err}`
+    : isNodeOrEngineDown(node)
+      ? ', which is down'
+      : '';
   return {
     cause: 'task-stopped',
     reason: `its run was cut off${where}${why}; it may have done a part of its work${next}`,

@@ -2,6 +2,7 @@
 import { serverRunMs } from '../../../../shared/model/services/default-restart.ts';
 import type { ProblemCode } from '../../../../shared/model/monitoring/problems.ts';
 import { stopGraceOf } from '../../../../shared/model/services/service-defaults.ts';
+import { hasEnded, isLive, isWanted } from '../../../../shared/model/states.ts';
 import { durationMs, millisOf } from '../../../../shared/model/time.ts';
 import type { Node } from '../../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
@@ -10,23 +11,19 @@ import type { Rules } from '../../../orchestration/leader/services/core/rules.ts
 import { blockageOf } from '../../../orchestration/leader/services/core/stall.ts';
 import {
   couldNotPrepare,
-  hasEnded,
   hasFinished,
-  isLive,
-  isWanted,
   lastReportMs,
   newestFirst,
   wasPlaced,
 } from '../../../orchestration/leader/services/core/tasks.ts';
 import { hasStarted } from '../../../orchestration/leader/volumes/evidence.ts';
 import type { TaskRow } from '../../../cluster/store/view.ts';
-import { isDown } from '../nodes/nodes.ts';
 import {
   failsHealthCheck,
   taskCause,
   wasInterrupted,
 } from '../../../../shared/model/tasks/task-cause.ts';
-import { isServing } from '../../../../shared/model/tasks/task-condition.ts';
+import { isNodeOrEngineDown, isServing } from '../../../../shared/model/tasks/task-condition.ts';
 import { RECENT_MS } from '../windows.ts';
 
 /** How long a task may wait before that is a problem. */
@@ -132,7 +129,9 @@ function attemptsOf(state: SlotState): Attempts | undefined {
 }
 
 function onDownNode({ rows, nodeOf }: Attempts): Finding | undefined {
-  const row = rows.find((each) => isLive(each) && wasPlaced(each) && isDown(nodeOf(each)));
+  const row = rows.find(
+    (each) => isLive(each) && wasPlaced(each) && isNodeOrEngineDown(nodeOf(each)),
+  );
   if (row === undefined) return undefined;
   // The description takes the time from the node.
   return { code: 'node-down', sinceMs: Infinity, taskId: row.id, downNodeId: row.nodeId };
@@ -151,7 +150,8 @@ function waitOf(slot: Attempts): Wait | undefined {
   const { head, attempts, rows, nodeOf, previous } = slot;
   if (serves(head) && head.err === '') return undefined;
   const [, before] = attempts;
-  const isLeftBehind = before !== undefined && !hasEnded(before) && isDown(nodeOf(before));
+  const isLeftBehind =
+    before !== undefined && !hasEnded(before) && isNodeOrEngineDown(nodeOf(before));
   const wait = (code: ProblemCode, sinceMs: number, graceMs: number): Wait => ({
     finding: {
       code,
@@ -190,7 +190,7 @@ function graceOf({ head, rows, nodeOf }: Attempts): number {
   if (cause === 'dependency-pending') return WAIT_MS.slow;
   if ((cause === 'port-wait' || cause === 'health-wait') && rows.some(serves)) return WAIT_MS.slow;
   const isStopping = (row: TaskRow): boolean =>
-    !isWanted(row) && wasPlaced(row) && !hasEnded(row) && !isDown(nodeOf(row));
+    !isWanted(row) && wasPlaced(row) && !hasEnded(row) && !isNodeOrEngineDown(nodeOf(row));
   const awaitsVolume =
     cause === 'volume-wait' || cause === 'directory-wait' || cause === 'volume-operation';
   return awaitsVolume && rows.some(isStopping) ? WAIT_MS.slow : WAIT_MS.error;
@@ -207,7 +207,7 @@ const ranMs = (row: TaskRow, before: TaskRow | undefined): number =>
   lastReportMs(row) - startableMs(row, before);
 
 /** Exit code 0 counts if it comes at once, unless a long restart delay shows that the task is periodic. */
-function hasFailed(row: TaskRow, before: TaskRow | undefined, rules: Rules): boolean {
+function countsAsFailure(row: TaskRow, before: TaskRow | undefined, rules: Rules): boolean {
   const { isJob } = rules;
   if (wasInterrupted(row)) return isJob && !restartOf([row], rules).again;
   if (row.state === TaskState.FAILED || couldNotPrepare(row)) return true;
@@ -218,7 +218,8 @@ function hasFailed(row: TaskRow, before: TaskRow | undefined, rules: Rules): boo
 /** The last failure, for as long as the slot has not recovered from it. */
 function failureOf(slot: Attempts): Verdict {
   const { head, attempts, rules, previous, nowMs } = slot;
-  if (!isLive(head) && !hasFailed(head, attempts[1], rules)) return { finding: stoppedOf(slot) };
+  if (!isLive(head) && !countsAsFailure(head, attempts[1], rules))
+    return { finding: stoppedOf(slot) };
   const isRemembered =
     isLive(head) && attempts.length === 1 && previous?.failure?.nextId === head.id;
   const finding = isRemembered ? previous : lastFailure(slot);
@@ -239,7 +240,7 @@ function failureOf(slot: Attempts): Verdict {
 
 function lastFailure({ head, attempts, rules, previous }: Attempts): Finding | undefined {
   const ended = isLive(head) ? attempts.slice(1) : attempts;
-  const end = ended.findIndex((row, at) => !hasFailed(row, ended[at + 1], rules));
+  const end = ended.findIndex((row, at) => !countsAsFailure(row, ended[at + 1], rules));
   const failed = end === -1 ? ended : ended.slice(0, end);
   const [last] = failed;
   if (last === undefined) return undefined;

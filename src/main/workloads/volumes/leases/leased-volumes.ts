@@ -6,7 +6,7 @@ import type { VolumeRecord } from '../../../../shared/wire/gen/volume_records.ts
 import type { View } from '../../../cluster/store/view.ts';
 import { isSameMachine } from '../machines.ts';
 import { writersOn } from '../moves/groups.ts';
-import { isLost } from '../moves/wishes.ts';
+import { isVolumeLost } from '../moves/wishes.ts';
 import { volumeRecords } from '../stored.ts';
 import type { LeasedVolume } from './core/ledger.ts';
 
@@ -33,7 +33,7 @@ export function leasedVolumes(
       recordId: id,
       name: value.name,
       lease: leaseOf(value),
-      isHomeLost: isLost(view, value),
+      isHomeLost: isVolumeLost(view, value),
       isUndecided: value.unconfirmed !== undefined,
       isSuperseded: known.has(id) && mayWriteOldData(view, nodeId, value),
     }));

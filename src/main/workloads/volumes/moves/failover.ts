@@ -17,9 +17,10 @@ import type { View } from '../../../cluster/store/view.ts';
 import { makeWay, refuseBusy, startOperation, targetOf, volumeOf } from './begin.ts';
 import { failoverGroupOf, taskGroupOf, type Volume } from './groups.ts';
 import { checkOn, currentChecks, whyNotPassed } from './start-checks.ts';
-import { isLost, isUp } from './wishes.ts';
+import { isVolumeLost } from './wishes.ts';
 import { restoreAdvice } from '../../../../shared/model/data/restore-advice.ts';
 import { byCaptureTime } from '../../../../shared/model/data/data-order.ts';
+import { isAlive } from '../../../../shared/model/states.ts';
 import { migrationsSince } from '../restored-data.ts';
 import { knownVolumes } from '../known-volumes.ts';
 
@@ -32,7 +33,7 @@ type Plan = {
 
 /** A swap that fails leaves the volume without data too. */
 const needsFailover = (view: View, { value }: Volume): boolean =>
-  isLost(view, value) || (value.operation?.error ?? '') !== '';
+  isVolumeLost(view, value) || (value.operation?.error ?? '') !== '';
 
 function newestCopy(view: View, volume: Volume): Fallback {
   const { name, home } = volume.value;
@@ -44,7 +45,7 @@ function newestCopy(view: View, volume: Volume): Fallback {
     );
   }
   const copies = fallbacksOf(volume.value);
-  const copy = copies.find(({ place }) => isUp(view.nodes.get(place.nodeId)));
+  const copy = copies.find(({ place }) => isAlive(view.nodes.get(place.nodeId)));
   if (copy !== undefined) return copy;
   const nodes = [...new Set(copies.map(({ place }) => place.hostname))].join(', ');
   throw refuse(

@@ -40,7 +40,7 @@ import {
   replacedDirectoryOf,
   sourceStandbyOf,
 } from './transitions.ts';
-import { isLost } from './wishes.ts';
+import { isVolumeLost } from './wishes.ts';
 
 const { COPYING, FINAL, SWAPPING } = VolumeOperationStep;
 const { MOVE, RESTORE } = VolumeOperationKind;
@@ -189,8 +189,9 @@ function withLocalImage(task: Task): Task {
 
 /** Once the home is lost, the failover checks the copy itself, and can use an older one. */
 const expectedCopy = (view: View, { value }: Volume, node: VolumePlace | undefined): string =>
-  (isLost(view, value) ? [] : value.standbys).find(({ place }) => place?.nodeId === node?.nodeId)
-    ?.directory ?? '';
+  (isVolumeLost(view, value) ? [] : value.standbys).find(
+    ({ place }) => place?.nodeId === node?.nodeId,
+  )?.directory ?? '';
 
 /** The volumes of a task have the same checks, and each is one job. */
 function startCheckJobs(

@@ -7,7 +7,7 @@ import { VolumeRecordState } from '../../../../shared/wire/gen/volume_records.ts
 import type { Transaction } from '../../../cluster/store/transaction.ts';
 import { settingsOf, volumeRecords } from '../stored.ts';
 import type { Volume } from './groups.ts';
-import { isLost } from './wishes.ts';
+import { isVolumeLost } from './wishes.ts';
 import { compareHostTimes } from '../../../../shared/model/host-time.ts';
 import type { HostTime } from '../../../../shared/wire/runtime.ts';
 
@@ -21,7 +21,8 @@ function hurry(
   const [next] = standbys
     .filter(({ failingSince }) => failingSince === undefined)
     .toSorted(newestCopyFirst);
-  const isBlocked = operation !== undefined || unconfirmed !== undefined || isLost(tx, record);
+  const isBlocked =
+    operation !== undefined || unconfirmed !== undefined || isVolumeLost(tx, record);
   const isPending = !isDone && !isBlocked && next !== undefined;
   if (isPending && copyRun === undefined && next.triedAt !== undefined) {
     // A standby that has not been tried is due.

@@ -4,6 +4,7 @@ import type { Env } from '../../../../shared/kit/env.ts';
 import { operationTitle } from '../../../../shared/model/data/volume-moves.ts';
 import { shareTask, tiedGroups } from '../../../../shared/model/data/volume-siblings.ts';
 import { directoryVolumeName } from '../../../../shared/model/data/volumes.ts';
+import { isAlive } from '../../../../shared/model/states.ts';
 import { failedPrecondition, found } from '../../../../shared/rpc/refusals.ts';
 import {
   type SetAsideData,
@@ -20,7 +21,6 @@ import { volumeRecords } from '../stored.ts';
 import { isStuck, startInParts, targetOf, volumeOf } from './begin.ts';
 import { byId, groupOf, type Volume } from './groups.ts';
 import { directoryOf } from './transitions.ts';
-import { isUp } from './wishes.ts';
 
 const isReplaced = ({ reason }: SetAsideData): boolean =>
   reason === SetAsideDataReason.RESTORE || reason === SetAsideDataReason.REVERT;
@@ -62,7 +62,7 @@ export function revert(
   );
   for (const { place, pending } of volumes.flatMap((each) => dataOf(each) ?? [])) {
     const node = `node ${place?.hostname ?? ''}`;
-    if (!isUp(tx.nodes.get(place?.nodeId ?? '')))
+    if (!isAlive(tx.nodes.get(place?.nodeId ?? '')))
       throw refuse(`the data is on ${node}, which is down. Wait until it is back`);
     if (pending) throw refuse(`${node} has yet to set the data aside. Try again in a moment`);
   }

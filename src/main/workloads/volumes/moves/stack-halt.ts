@@ -3,7 +3,7 @@
  * finish a request on the new data that it began on the old.
  */
 import { withDependencies } from '../../../../shared/model/depends-on.ts';
-import { isNodeDown } from '../../../../shared/model/tasks/task-condition.ts';
+import { isNodeOrEngineDown } from '../../../../shared/model/tasks/task-condition.ts';
 import { stackOf } from '../../../../shared/stack/labels.ts';
 import type { Service } from '../../../../shared/wire/gen/objects.ts';
 import { RestartPolicyRestartCondition, TaskState } from '../../../../shared/wire/gen/types.ts';
@@ -67,7 +67,7 @@ export const haltedTasksOf = (view: View, stack: string): readonly TaskRow[] =>
 /** Whether the task may have a container on a node that can still report its end. */
 export function isAlive(view: View, { state, nodeId }: TaskRow): boolean {
   const node = view.nodes.get(nodeId);
-  if (node === undefined || isNodeDown(node)) return false;
+  if (node === undefined || isNodeOrEngineDown(node)) return false;
   return state >= TaskState.ASSIGNED && state <= TaskState.RUNNING;
 }
 

@@ -17,7 +17,7 @@ import {
 } from '../../../../shared/wire/gen/volume_records.ts';
 import type { View } from '../../../cluster/store/view.ts';
 import { type BoundSlot, groupOf, slotsOfAll, type Volume } from './groups.ts';
-import { isLost } from './wishes.ts';
+import { isVolumeLost } from './wishes.ts';
 
 const { PASSED, FAILED } = StartCheckState;
 
@@ -74,7 +74,7 @@ function whyNotShownReady(view: View, volume: Volume): string | undefined {
   // After an update of a service, the leader takes a moment to store the obstacle.
   if (!hasPassedCheck(view, volume))
     return 'no standby has been checked for the current version of its services';
-  if (isLost(view, record)) return undefined;
+  if (isVolumeLost(view, record)) return undefined;
   // A node that has passed is of no use if the standbys have failed because their copies are gone.
   const checks = completeCopiesOf(record).map(({ place }) =>
     checkOn(record.startChecks, place?.nodeId),

@@ -8,9 +8,8 @@ import {
   isHalted,
 } from '../../../../shared/model/data/volume-moves.ts';
 import { isSticky } from '../../../../shared/model/data/volumes.ts';
+import { isAlive, isDrained } from '../../../../shared/model/states.ts';
 import type { Node, Service } from '../../../../shared/wire/gen/objects.ts';
-import { NodeSpecAvailability } from '../../../../shared/wire/gen/specs.ts';
-import { NodeStatusState } from '../../../../shared/wire/gen/types.ts';
 import {
   VolumeMode,
   VolumeOperationCause,
@@ -25,23 +24,18 @@ import { isSameMachine, nodesOfMachine } from '../machines.ts';
 import { tiesOf } from '../node-data/binds.ts';
 import { slotsOf, type Volume } from './groups.ts';
 
-export const isUp = (node: Node | undefined): node is Node =>
-  node !== undefined && node.status.state !== NodeStatusState.DOWN;
-
-const isDrained = ({ spec }: Node): boolean => spec.availability === NodeSpecAvailability.DRAIN;
-
 export const homeNodesOf = (view: View, { home }: VolumeRecord): readonly Node[] =>
   nodesOfMachine(view, home?.nodeId ?? '');
 
 /** Whether a drain leaves no node that could run the volume's tasks. */
 export function isHomeDrained(view: View, record: VolumeRecord): boolean {
   const nodes = homeNodesOf(view, record);
-  return nodes.some(isDrained) && nodes.every((node) => isDrained(node) || !isUp(node));
+  return nodes.some(isDrained) && nodes.every((node) => isDrained(node) || !isAlive(node));
 }
 
 /** Whether the data cannot be reached: its node is down or removed, or no longer has it. A node whose disk has failed is down. */
-export const isLost = (view: View, record: VolumeRecord): boolean =>
-  record.state === VolumeRecordState.MISSING || !homeNodesOf(view, record).some(isUp);
+export const isVolumeLost = (view: View, record: VolumeRecord): boolean =>
+  record.state === VolumeRecordState.MISSING || !homeNodesOf(view, record).some(isAlive);
 
 /** The copies that a message may offer. The record of a lost volume also lists those on removed nodes. */
 export const remainingCopies = (view: View, record: VolumeRecord): readonly Fallback[] =>
@@ -73,12 +67,12 @@ export function apartFrom(view: View, volume: Volume): readonly Node[] {
   });
   return [...new Set(homes)]
     .filter((id) => !isSameMachine(view, id, volume.value.home?.nodeId ?? ''))
-    .flatMap((id) => nodesOfMachine(view, id).filter(isUp));
+    .flatMap((id) => nodesOfMachine(view, id).filter(isAlive));
 }
 
 /** Whether the leader still tries to bring the volume and that data to one node. */
 export const isGathering = (view: View, volume: Volume): boolean =>
-  mayMove(volume.value) && !isLost(view, volume.value) && apartFrom(view, volume).length > 0;
+  mayMove(volume.value) && !isVolumeLost(view, volume.value) && apartFrom(view, volume).length > 0;
 
 /** Why the volume should leave its home, if it should. */
 export function causeToMove(view: View, volume: Volume): VolumeOperationCause | undefined {
@@ -86,7 +80,8 @@ export function causeToMove(view: View, volume: Volume): VolumeOperationCause | 
   if (!follows(record) || record.staysDuringDrain) return undefined;
   if (isHomeDrained(view, record)) return VolumeOperationCause.DRAIN;
   const mustLeave =
-    isHomeExcluded(view, volume) || (!isLost(view, record) && apartFrom(view, volume).length > 0);
+    isHomeExcluded(view, volume) ||
+    (!isVolumeLost(view, record) && apartFrom(view, volume).length > 0);
   return mustLeave ? VolumeOperationCause.CONSTRAINTS : undefined;
 }
 

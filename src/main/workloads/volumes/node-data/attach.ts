@@ -20,6 +20,7 @@ import { deepEqual } from '../../../../shared/kit/deep-equal.ts';
 import type { Service } from '../../../../shared/wire/gen/objects.ts';
 import { updateMountsRecord, mountsRecordOf } from './stored.ts';
 import { LABELS } from '../../../../shared/model/labels/table.ts';
+import { isLiveReplica } from '../../../../shared/model/states.ts';
 
 /** Limits what a faulty node can make the leader store. */
 const RECORDS_PER_SLOT_MAX = 256;
@@ -37,12 +38,9 @@ export function leaveBehind(
   anonymousRecords.update(tx, id, { ...value, isDetached: true, leftAt: timestampOf(nowMs) });
 }
 
-const isLive = ({ desiredState, state }: TaskRow): boolean =>
-  desiredState <= TaskState.RUNNING && state <= TaskState.RUNNING;
-
 /** Whether the task has yet to be stopped for other data. */
 export const isLiveInterim = (row: TaskRow): boolean =>
-  isLive(row) && INTERIM_LABEL in row.toTask().annotations.labels;
+  isLiveReplica(row) && INTERIM_LABEL in row.toTask().annotations.labels;
 
 /** Whether it is too late to give the task's volumes to its replacement. One on the same node takes them at its start. */
 const isSuperseded = (view: View, row: TaskRow): boolean =>
@@ -52,8 +50,8 @@ const isSuperseded = (view: View, row: TaskRow): boolean =>
       (other) =>
         other.id !== row.id &&
         other.desiredState === TaskState.RUNNING &&
-        isLive(other) &&
-        (other.createdAtMs > row.createdAtMs || !isLive(row)) &&
+        isLiveReplica(other) &&
+        (other.createdAtMs > row.createdAtMs || !isLiveReplica(row)) &&
         other.state >= (other.nodeId === row.nodeId ? TaskState.STARTING : TaskState.ASSIGNED),
     );
 
@@ -71,7 +69,8 @@ export function recordWritten(
     (each) => each !== known && each.value.target === target && !each.value.isDetached,
   );
   const isInterim = INTERIM_LABEL in row.toTask().annotations.labels;
-  const isUsed = !isInterim && !isSuperseded(tx, row) && (isLive(row) || rival === undefined);
+  const isUsed =
+    !isInterim && !isSuperseded(tx, row) && (isLiveReplica(row) || rival === undefined);
   const isDeclared = anonymousTargetsOf(row.shared().spec).includes(target);
   const record = { serviceId, slot, target, volume, isDeclared, ...ATTACHED };
   if (known === undefined) {
@@ -81,7 +80,7 @@ export function recordWritten(
     anonymousRecords.create(tx, id, { ...record, isDetached: isInterim });
     if (!isUsed && !isInterim) leaveBehind(tx, { id, value: record }, nowMs());
   } else {
-    if (!isUsed || !isLive(row) || deepEqual(known.value, record)) return;
+    if (!isUsed || !isLiveReplica(row) || deepEqual(known.value, record)) return;
     anonymousRecords.update(tx, known.id, record);
   }
   if (isUsed && rival !== undefined) leaveBehind(tx, rival, nowMs());
@@ -132,14 +131,14 @@ export function markInterim(
   tx: Transaction,
   { serviceId, slot }: AnonymousRecord,
 ): readonly TaskRow[] {
-  for (const row of tx.tasks.bySlot(serviceId, slot).filter(isLive)) {
+  for (const row of tx.tasks.bySlot(serviceId, slot).filter(isLiveReplica)) {
     // A restore does not stop such a task, which gets the right volumes with its node.
     if (row.nodeId === '') continue;
     const task = row.toTask();
     const labels = { ...task.annotations.labels, [INTERIM_LABEL]: 'true' };
     tx.tasks.update({ ...task, annotations: { ...task.annotations, labels } });
   }
-  return tx.tasks.bySlot(serviceId, slot).filter(isLive);
+  return tx.tasks.bySlot(serviceId, slot).filter(isLiveReplica);
 }
 
 /** Gives a new service the volumes of a removed service with the same name and stack (ANON11). */

@@ -14,7 +14,7 @@ import { millisOf, timestampOf } from '../../../../shared/model/time.ts';
 import { volumeNameOf } from '../../../../shared/model/data/volume-names.ts';
 import { BindRecord } from '../../../../shared/wire/gen/mounts.ts';
 import type { Node, Service } from '../../../../shared/wire/gen/objects.ts';
-import { type Mount, TaskState } from '../../../../shared/wire/gen/types.ts';
+import type { Mount } from '../../../../shared/wire/gen/types.ts';
 import type { VolumePlace } from '../../../../shared/wire/gen/volume_records.ts';
 import type { Stored } from '../../../cluster/store/record-kind.ts';
 import type { Transaction } from '../../../cluster/store/transaction.ts';
@@ -25,6 +25,7 @@ import { placeOf } from '../stored.ts';
 import { recordsAtOrAbove, recordsBelow, writersAbove } from './bind-index.ts';
 import { bindRecords, mountsRecordOf, staysWithBinds } from './stored.ts';
 import { isRun } from '../../../../shared/model/services/runs.ts';
+import { isKept } from '../../../../shared/model/states.ts';
 
 /** A bind mount that has a record, or should get one. */
 export type Bind = {
@@ -73,13 +74,11 @@ export function allBindsOf(view: View, claimant: Claimant): readonly Bind[] {
   return [...binds.values()];
 }
 
-const exists = (row: TaskRow): boolean => row.desiredState < TaskState.REMOVE;
-
 function isHolder(view: View, service: Service, slot: number, own?: BindRecord): boolean {
   const { mode } = service.spec;
   if (mode?.case !== 'replicated') return isSerialJob(service) || own?.slot === slot;
   if (own === undefined) return mode.value.replicas <= 1n;
-  if (view.tasks.bySlot(service.id, own.slot).some(exists)) return slot === own.slot;
+  if (view.tasks.bySlot(service.id, own.slot).some(isKept)) return slot === own.slot;
   return mode.value.replicas <= 1n || slot === 1;
 }
 

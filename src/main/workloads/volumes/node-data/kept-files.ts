@@ -19,7 +19,7 @@ function pathsOf(row: TaskRow): readonly string[] {
   return Array.isArray(paths) ? paths.filter((path) => typeof path === 'string') : [];
 }
 
-const hasRun = (row: TaskRow): boolean =>
+const mayHaveKeptFiles = (row: TaskRow): boolean =>
   row.state <= TaskState.COMPLETE || row.state === TaskState.FAILED || pathsOf(row).length > 0;
 
 /** What the newest started task on each node has found. Each reports the files until a user deletes them. */
@@ -28,7 +28,7 @@ export function keptFilesOf(view: View, { id, spec }: Service): string[] {
   if (runtime?.case !== 'container' || archivesOf(runtime.value).size === 0) return [];
   const started = view.tasks
     .byService(id)
-    .filter((row) => row.state >= TaskState.RUNNING && hasRun(row))
+    .filter((row) => row.state >= TaskState.RUNNING && mayHaveKeptFiles(row))
     .toSorted((a, b) => a.createdAtMs - b.createdAtMs);
   const newest = new Map(started.map((row) => [row.nodeId, row]));
   return [...new Set(newest.values().flatMap(pathsOf))];

@@ -14,7 +14,7 @@ import { resuming } from './resume.ts';
 
 type Job = { readonly id: string; readonly name: string };
 
-const hasStarted = ({ status }: Task): boolean => status.state >= TaskState.STARTING;
+const isPastReady = ({ status }: Task): boolean => status.state >= TaskState.STARTING;
 
 /** Tasks on a node that is down do not count: the node stops them when it returns. */
 async function liveTasksOf({ control }: Cluster, jobs: readonly Job[]): Promise<readonly Task[]> {
@@ -54,7 +54,7 @@ export async function jobWarnings(
       `Warning: the leader runs an older version, so job ${names.join(', ')} may still run and be retried; to end it, run "${skeinCommand('service', 'rm', ...names)}"`,
     ];
   }
-  const names = namesOf(jobs, live.filter(hasStarted));
+  const names = namesOf(jobs, live.filter(isPastReady));
   if (names.length === 0) return [];
   return [
     `Warning: job ${names.join(', ')} is still running and may change your data, but is not retried; ${howToStop(names)}`,
@@ -76,7 +76,7 @@ export async function awaitAttempts(
   const { clock } = cluster;
   const deadlineMs = timeoutMs > 0 ? clock.nowMs() + timeoutMs : Infinity;
   const read = async (): Promise<Task[]> =>
-    (await resuming(cluster, () => liveTasksOf(cluster, jobs), lock)).filter(hasStarted);
+    (await resuming(cluster, () => liveTasksOf(cluster, jobs), lock)).filter(isPastReady);
   const first = await read();
   if (first.length === 0) return;
   const all = namesOf(jobs, first);

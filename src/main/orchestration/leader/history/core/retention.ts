@@ -1,4 +1,5 @@
 /** Decides which tasks to delete. */
+import { isKept } from '../../../../../shared/model/states.ts';
 import { UNFIT_MESSAGE } from '../../../../../shared/model/tasks/unfit.ts';
 import { TaskState } from '../../../../../shared/wire/gen/types.ts';
 import type { TaskRow } from '../../../../cluster/store/view.ts';
@@ -85,5 +86,3 @@ function withoutWithdrawn(rows: readonly TaskRow[]): readonly TaskRow[] {
   );
   return rows.filter((row) => isKept(row) || row.createdAtMs <= firstMs);
 }
-
-const isKept = ({ desiredState }: TaskRow): boolean => desiredState < TaskState.REMOVE;

@@ -1,5 +1,6 @@
 /** How many tasks a service should have, and how many of a job's have completed. */
 import { RunSlots } from '../../../../../shared/model/services/run-outcome.ts';
+import { isWanted } from '../../../../../shared/model/states.ts';
 import { wasInterrupted } from '../../../../../shared/model/tasks/task-cause.ts';
 import type { Service } from '../../../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../../../shared/wire/gen/types.ts';
@@ -8,7 +9,7 @@ import type { SlotKey } from './ledger.ts';
 import { restartOf } from './restart.ts';
 import { type Rules, rulesOf } from './rules.ts';
 import { gateOf } from './survey.ts';
-import { endedByItself, isWanted, newestFirst } from './tasks.ts';
+import { endedByItself, newestFirst } from './tasks.ts';
 
 export function desiredAndCompleted(
   view: View,

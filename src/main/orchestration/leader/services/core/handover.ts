@@ -1,8 +1,8 @@
 /** When a stop-first update may stop a running task: once the image of its successor is on the node (SVC80, SVC81). */
+import { isDead } from '../../../../../shared/model/states.ts';
 import type { Node } from '../../../../../shared/wire/gen/objects.ts';
 import { NodeStatusState, TaskState } from '../../../../../shared/wire/gen/types.ts';
 import type { TaskRow } from '../../../../cluster/store/view.ts';
-import { isDead } from './tasks.ts';
 
 /** A task that has neither a node nor an error after this long may be waiting for its predecessor too. */
 const UNPLACED_MS = 10_000;

@@ -2,11 +2,12 @@
  * When a running task has passed the monitor period. Time without a failure counts only while the
  * leader receives the node's reports.
  */
+import { isDead } from '../../../../../shared/model/states.ts';
 import { millisOf } from '../../../../../shared/model/time.ts';
 import type { Node } from '../../../../../shared/wire/gen/objects.ts';
 import { NodeStatusState } from '../../../../../shared/wire/gen/types.ts';
 import type { TaskRow } from '../../../../cluster/store/view.ts';
-import { isDead, lastReportMs } from './tasks.ts';
+import { lastReportMs } from './tasks.ts';
 
 /** Time for a node to report its tasks after it registers. */
 const REPORT_MS = 2000;

@@ -6,12 +6,13 @@
  */
 import { MOVED_FROM_LABEL } from '../../../../../shared/model/placement/rebalance.ts';
 import type { Succession } from '../../../../../shared/model/services/succession.ts';
+import { hasEnded, isDead, isWanted } from '../../../../../shared/model/states.ts';
 import type { Node } from '../../../../../shared/wire/gen/objects.ts';
 import { NodeStatusState, TaskState } from '../../../../../shared/wire/gen/types.ts';
 import type { TaskRow } from '../../../../cluster/store/view.ts';
 import { monitorEndsAtMs } from './monitor-period.ts';
 import type { Rules } from './rules.ts';
-import { findsNoNode, hasEnded, isDead, isLost, isWanted } from './tasks.ts';
+import { findsNoNode, isLost } from './tasks.ts';
 
 /** From the creation of the new task until its node has accepted it, and until it runs. */
 const DEADLINE_MS = { placed: 60_000, running: 600_000 } as const;

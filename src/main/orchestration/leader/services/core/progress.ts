@@ -3,6 +3,7 @@ import { hasComposeDefaults } from '../../../../../shared/model/compose-defaults
 import { supervisesFully } from '../../../../../shared/model/services/container-supervision.ts';
 import { hasHealthCheck } from '../../../../../shared/model/readiness.ts';
 import { runOutcome, RunSlots } from '../../../../../shared/model/services/run-outcome.ts';
+import { hasEnded, isDead, isWanted } from '../../../../../shared/model/states.ts';
 import { hasStartedLate, taskCause } from '../../../../../shared/model/tasks/task-cause.ts';
 import { isServing } from '../../../../../shared/model/tasks/task-condition.ts';
 import type { Node, Service } from '../../../../../shared/wire/gen/objects.ts';
@@ -12,7 +13,7 @@ import { restartOf } from './restart.ts';
 import type { SlotKey } from './ledger.ts';
 import type { Rules } from './rules.ts';
 import { gateOf } from './survey.ts';
-import { endedByItself, hasEnded, isDead, isWanted, newestFirst } from './tasks.ts';
+import { endedByItself, newestFirst } from './tasks.ts';
 
 /** The outcome of tasks that run to completion. */
 export type Outcome =
@@ -22,7 +23,7 @@ export type Outcome =
   | { readonly kind: 'failed'; readonly err: string };
 
 /** A task with a health check is STARTING from just before its container starts until it is healthy. */
-function hasStarted({ spec }: Service, row: TaskRow, node: Node | undefined): boolean {
+function countsAsStarted({ spec }: Service, row: TaskRow, node: Node | undefined): boolean {
   if (row.state !== TaskState.STARTING) return row.state > TaskState.STARTING;
   // The image's own check shows only when it keeps failing.
   if (!hasHealthCheck(spec)) return taskCause(row) === 'health-wait';
@@ -61,7 +62,7 @@ export class Progress {
     this.isBusy = true;
     // Without the node: a task that is kept on an unreachable node still gets traffic.
     if (isServing(row, undefined) && !hasStartedLate(row)) this.runs = true;
-    this.hasStarted ||= hasStarted(this.#service, row, node);
+    this.hasStarted ||= countsAsStarted(this.#service, row, node);
   }
 
   /** A global job does not wait for a node that is drained, down or removed. A failure with limited retries still counts. */

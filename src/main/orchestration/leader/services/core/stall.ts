@@ -1,8 +1,9 @@
 /** Decides whether the new task of a slot is blocked, and describes what would unblock it (SVC40). */
+import { hasEnded, isDead, isWanted } from '../../../../../shared/model/states.ts';
 import type { Node } from '../../../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../../../shared/wire/gen/types.ts';
 import type { TaskRow } from '../../../../cluster/store/view.ts';
-import { hasEnded, isDead, isWanted, lastReportMs, newestFirst, wasPlaced } from './tasks.ts';
+import { lastReportMs, newestFirst, wasPlaced } from './tasks.ts';
 import { type TaskCause, taskCause } from '../../../../../shared/model/tasks/task-cause.ts';
 
 /** How long an update may be blocked before it is reported as stalled. */

@@ -7,10 +7,10 @@ import {
   type Preference,
   preferenceOf,
 } from '../../../../../shared/model/placement/preferences.ts';
+import { isWanted } from '../../../../../shared/model/states.ts';
 import type { Node, Service } from '../../../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../../../shared/wire/gen/types.ts';
 import type { TaskRow } from '../../../../cluster/store/view.ts';
-import { isWanted } from './tasks.ts';
 
 /** The facts by which a slot is ranked. */
 type SlotSummary = {

@@ -3,6 +3,7 @@
  * slot that changes meanwhile is reconciled separately.
  */
 import { isHeld } from '../../../../../shared/model/nodes/node-status.ts';
+import { hasEnded, isWanted } from '../../../../../shared/model/states.ts';
 import type { Node } from '../../../../../shared/wire/gen/objects.ts';
 import { NodeSpecAvailability } from '../../../../../shared/wire/gen/specs.ts';
 import { TaskState } from '../../../../../shared/wire/gen/types.ts';
@@ -13,7 +14,7 @@ import type { Gate } from './plan-slot.ts';
 import type { Rules } from './rules.ts';
 import { SlotNumbers } from './slot-numbers.ts';
 import { SlotSet } from './slot-set.ts';
-import { hasEnded, isLost, isWanted } from './tasks.ts';
+import { isLost } from './tasks.ts';
 
 export const slotOf = (
   row: Pick<TaskRow, 'slot' | 'nodeId'>,

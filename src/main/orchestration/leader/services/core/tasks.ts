@@ -1,22 +1,11 @@
 /** Predicates and accessors for stored tasks. */
 import { isGivenUp } from '../../../../../shared/model/nodes/node-status.ts';
+import { hasEnded, isDrained } from '../../../../../shared/model/states.ts';
 import { UNFIT_MESSAGE } from '../../../../../shared/model/tasks/unfit.ts';
 import type { Node } from '../../../../../shared/wire/gen/objects.ts';
-import { NodeSpecAvailability } from '../../../../../shared/wire/gen/specs.ts';
-import {
-  NodeStatusState,
-  RestartPolicyRestartCondition,
-  TaskState,
-} from '../../../../../shared/wire/gen/types.ts';
+import { RestartPolicyRestartCondition, TaskState } from '../../../../../shared/wire/gen/types.ts';
 import type { TaskRow } from '../../../../cluster/store/view.ts';
 import { wasInterrupted } from '../../../../../shared/model/tasks/task-cause.ts';
-
-/** Whether a task is meant to run, now or after a wait. */
-export const isWanted = (row: TaskRow): boolean => row.desiredState <= TaskState.COMPLETE;
-
-export const hasEnded = (row: TaskRow): boolean => row.state > TaskState.RUNNING;
-
-export const isLive = (row: TaskRow): boolean => isWanted(row) && !hasEnded(row);
 
 /** Whether a task ended on its own, rather than by shutdown, node loss, a reboot or eviction. */
 export function endedByItself(row: TaskRow): boolean {
@@ -58,13 +47,6 @@ export const couldNotPrepare = (row: TaskRow): boolean =>
 /** The time of a task's last status: by the leader's clock, if a leader recorded it. */
 export const lastReportMs = (row: TaskRow): number =>
   row.appliedAtMs === 0 ? row.statusAtMs : row.appliedAtMs;
-
-/** Whether a node is removed or down, so that the state of its tasks is unknown. */
-export const isDead = (node: Node | undefined): boolean =>
-  node === undefined || node.status.state === NodeStatusState.DOWN;
-
-export const isDrained = (node: Node | undefined): boolean =>
-  node?.spec.availability === NodeSpecAvailability.DRAIN;
 
 /**
  * Whether a node's tasks must run elsewhere: it is removed, drained, or down and not held. An

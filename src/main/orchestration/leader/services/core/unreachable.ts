@@ -4,11 +4,11 @@
  * is desired READY, and it is withdrawn if the node returns first.
  */
 import { isUnresponsive } from '../../../../../shared/model/nodes/node-status.ts';
+import { isDrained } from '../../../../../shared/model/states.ts';
 import type { Node } from '../../../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../../../shared/wire/gen/types.ts';
 import type { TaskRow } from '../../../../cluster/store/view.ts';
 import type { Rules } from './rules.ts';
-import { isDrained } from './tasks.ts';
 
 /** Whether a task is kept until its replacement has a node. */
 export function isKeptUntilReplaced(row: TaskRow, node: Node | undefined, rules: Rules): boolean {

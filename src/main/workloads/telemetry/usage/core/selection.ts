@@ -49,7 +49,7 @@ export function sumOf(amounts: readonly CpuAndMemory[]): CpuAndMemory {
 const nameOf = (id: string, node: Node | undefined): string => node?.description?.hostname || id;
 
 /** A replaced task of a node that is down keeps the state RUNNING, because nobody reports another. */
-const isRunning = (view: View, { state, desiredState, nodeId }: TaskRow): boolean =>
+const usesResources = (view: View, { state, desiredState, nodeId }: TaskRow): boolean =>
   state === TaskState.RUNNING &&
   (desiredState <= TaskState.COMPLETE ||
     view.nodes.get(nodeId)?.status.state !== NodeStatusState.DOWN);
@@ -75,7 +75,7 @@ export function selectServices(view: View, selector: Selector): SelectedService[
       const rows = nodeIds.size > 0 ? onNodes.get(serviceId) : view.tasks.byService(serviceId);
       const bySpec = new Map<object, Pick<TaskUsage, 'reserved' | 'limit'>>();
       const tasks = (rows ?? [])
-        .filter((row) => isRunning(view, row))
+        .filter((row) => usesResources(view, row))
         .toSorted((a, b) => a.slot - b.slot || byAlphabet(a.nodeId, b.nodeId))
         .map((row): TaskUsage => {
           const { spec } = row.shared();
@@ -111,7 +111,7 @@ export function selectNodes(view: View, nodeIds: readonly string[]): HostUsage[]
       const rows = view.tasks
         .byNode(node.id)
         .filter((row) => row.serviceId !== '' && row.state <= TaskState.RUNNING)
-        .filter((row) => row.desiredState <= TaskState.COMPLETE || isRunning(view, row));
+        .filter((row) => row.desiredState <= TaskState.COMPLETE || usesResources(view, row));
       return {
         nodeId: node.id,
         name: nameOf(node.id, node),
