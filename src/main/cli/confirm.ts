@@ -13,7 +13,7 @@ export const yesFlag = {
 export const refuseDangerousFlag = {
   'refuse-dangerous': Flags.boolean({
     description:
-      'Fail before any change if the plan has a dangerous change, such as a route that loses its password',
+      'Fail before any change if the plan has any dangerous change, also in a terminal or a dry run',
   }),
 };
 
@@ -50,26 +50,52 @@ export async function confirm(
   await requireYes(`${consequence}\n`, undefined, outcome);
 }
 
+const countText = ({ length }: readonly unknown[]): string =>
+  length === 1 ? 'a dangerous change' : `${length} dangerous changes`;
+
+/** `stack diff` and `run` have no --yes. */
+const withYesText = ({ yes }: DangerFlags): string =>
+  `run ${yes === undefined ? '"skein deploy"' : 'the command'} with --yes`;
+
 /** Prints the plan's dangers. @throws CommandError if there is one and the flags refuse it */
 export function reportDangers(plan: Plan, flags: DangerFlags, terminal: Terminal): void {
   const texts = dangerTexts(plan);
   terminal.err(warningsOf(texts));
   if (texts.length === 0 || flags['refuse-dangerous'] !== true) return;
-  const count = texts.length === 1 ? 'a dangerous change' : `${texts.length} dangerous changes`;
   throw new CommandError(
-    `cannot apply the plan: it has ${count}; nothing was changed. If that is intended, run the command without --refuse-dangerous`,
+    `cannot apply the plan: it has ${countText(texts)}; nothing was changed. If that is intended, ${withYesText(flags)} instead of --refuse-dangerous`,
   );
 }
 
-/** Also asks, but only on a terminal: scripts continue (CHG21). @throws CommandError unless the answer is yes */
+/** Whether a script runs the command, with the default rule for dangers. */
+export const isPlainScript = (flags: DangerFlags): boolean =>
+  !canAsk() && flags['refuse-dangerous'] !== true;
+
+/**
+ * A script is refused where a person would be asked (CHG21). Compose starts stopped services too, so that only warns.
+ *
+ * @throws CommandError with the dangers that need --yes
+ */
+function refuseScript({ dangers = [] }: Plan, flags: DangerFlags): void {
+  const refused = dangers.filter(({ code }) => code !== 'started');
+  if (refused.length === 0 || flags.yes === true || !isPlainScript(flags)) return;
+  throw new CommandError([
+    `cannot apply the plan: it has ${countText(refused)}, and there is no terminal to ask; nothing was changed`,
+    ...refused.map(({ text }) => `  ${text}`),
+    `To apply ${refused.length === 1 ? 'it' : 'them'}, ${withYesText(flags)}`,
+  ]);
+}
+
+/** @throws CommandError if the plan has a danger, unless --yes was given or the user answers yes */
 export async function confirmDangers(
   plan: Plan,
   flags: DangerFlags,
   terminal: Terminal,
   signal: AbortSignal,
 ): Promise<void> {
+  refuseScript(plan, flags);
   reportDangers(plan, flags, terminal);
-  if (plan.dangers !== undefined) await askOnTerminal(flags, '', signal);
+  if (dangerTexts(plan).length > 0) await askOnTerminal(flags, '', signal);
 }
 
 /** Scripts continue. @throws CommandError unless the answer is yes */

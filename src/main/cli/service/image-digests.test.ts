@@ -106,6 +106,30 @@ describe('image digests', () => {
       assert.equal(await deploy('g', local, always, '--refuse-dangerous'), true);
   });
 
+  test('[CHG42] in a script, an official image keeps its digest, and another one needs --yes', async () => {
+    const official = 'image: postgres, volumes: ["/srv/a:/data"]';
+    const other = 'image: team/db, volumes: ["/srv/b:/data"]';
+    await deploy('h', official);
+    await deploy('i', other);
+    digest = undefined;
+    assert.equal(await deploy('h', official), false);
+    await assert.rejects(deploy('i', other), /cannot resolve image team[^]*--yes/);
+    digest = SECOND;
+    await assert.rejects(deploy('h', official, '--refuse-dangerous'), /dangerous/);
+    for (const flags of [[], ['--yes']]) assert.equal(await deploy('h', official, ...flags), false);
+    const { stdout, stderr } = await run('stack:diff', ['-c', fileOf(official), 'h']);
+    assert.doesNotMatch(stdout, /sha256:2/);
+    assert.match(stderr, /h_web has data, and keeps its image/);
+    await assert.rejects(deploy('i', other), /has moved[^]*--yes/);
+    await deploy('h', official, '--service=web');
+    await deploy('i', other, '--yes');
+    for (const name of ['h_web', 'i_web']) assert.ok(imageOf(name).endsWith(SECOND), name);
+    digest = FIRST;
+    await deploy('h', official, '--resolve-image=always');
+    await deploy('i', `${other}, pull_policy: always`);
+    for (const name of ['h_web', 'i_web']) assert.ok(imageOf(name).endsWith(FIRST), name);
+  });
+
   test('a service that runs by its tag is pinned only on request, with its platforms', async () => {
     await deploy('b', 'image: nginx', '--resolve-image=never');
     assert.equal(await deploy('b', 'image: nginx'), false);

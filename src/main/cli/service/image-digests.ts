@@ -90,6 +90,21 @@ export async function withDigests(
   );
 }
 
+/** The services of a stack, of which the named ones get the digest that they run. */
+export async function withRunningDigests(
+  control: Control,
+  specs: readonly ServiceSpec[],
+  names: readonly string[],
+): Promise<readonly ServiceSpec[]> {
+  const { services } = await control.ListServices({});
+  return specs.map((spec) => {
+    const { name } = spec.annotations;
+    const stored = services.find((each) => each.spec.annotations.name === name)?.spec;
+    const pin = names.includes(name) ? pinOf({ spec, stored }) : undefined;
+    return pin === undefined ? spec : likePin(spec, pin);
+  });
+}
+
 /** One service, pinned. */
 export function withDigest(
   control: Control,

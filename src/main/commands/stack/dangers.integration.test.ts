@@ -39,7 +39,7 @@ const allowOf = async (name: string) =>
 const commits = async () => (await listReleases(cluster, 'shop')).map((each) => each.commit);
 const REFUSED = { message: /^cannot apply the plan: it has a dangerous change/ };
 
-test('[CHG6] [CHG21] --refuse-dangerous changes nothing, and a script without it gets a warning', async () => {
+test('[CHG6] [CHG21] --refuse-dangerous changes nothing, and a script needs --yes', async () => {
   await using project = await openProject(socket);
   const flags = ['--refuse-dangerous', '--detach', 'site'];
   await project.deploy(site('a.test:80'), ...flags);
@@ -53,9 +53,13 @@ test('[CHG6] [CHG21] --refuse-dangerous changes nothing, and a script without it
     () => project.run('stack:rollback', ['--dry-run', ...flags, '1']),
   ])
     await assert.rejects(attempt(), REFUSED);
+  const listed = { exitCode: 1, message: /\n {2}route a.test loses its allow.*\n.* with --yes$/ };
+  await assert.rejects(project.deploy(site('a.test:80'), '--detach', 'site'), listed);
+  await assert.rejects(project.run('stack:rollback', ['--detach', 'site', '1']), listed);
+  await project.deploy(site('a.test:80'), '--dry-run', 'site');
   assert.deepEqual(await allowOf('site_web'), ['::1/128']);
   assert.equal((await listReleases(cluster, 'site')).length, 2);
-  const { stderr } = await project.deploy(site('a.test:80'), '--detach', 'site');
+  const { stderr } = await project.deploy(site('a.test:80'), '--yes', '--detach', 'site');
   assert.equal(stderr.match(/^Warning: route a.test loses its allow/gm)?.length, 1, stderr);
   assert.equal(await allowOf('site_web'), undefined);
 });
@@ -147,7 +151,10 @@ test('[CHG11] [CHG12] a release has the commit of its image, and an older one is
   );
   for (const more of [[], ['--dry-run']])
     await assert.rejects(deploy(1, '--no-build', '--refuse-dangerous', ...more), REFUSED);
-  assert.match((await deploy(1, '--no-build')).stderr, /^Warning: service shop_web gets an older/m);
+  assert.match(
+    (await deploy(1, '--no-build', '--yes')).stderr,
+    /^Warning: service shop_web gets an older/m,
+  );
   assert.deepEqual(await commits(), [first, second, first]);
 
   docker.takeCalls(/./);
@@ -168,7 +175,10 @@ test('[CHG11] [CHG12] a release has the commit of its image, and an older one is
   commit(3);
   await code('three');
   await assert.rejects(deploy(1, '--refuse-dangerous'), REFUSED);
-  assert.match((await deploy(1)).stderr, /shop_web runs commit \w{7}, which this checkout lacks/);
+  assert.match(
+    (await deploy(1, '--yes')).stderr,
+    /shop_web runs commit \w{7}, which this checkout lacks/,
+  );
 });
 
 test('Ctrl-C ends the build of a deploy, and releases the lock', async () => {

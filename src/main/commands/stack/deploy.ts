@@ -44,7 +44,7 @@ export class StackDeployCommand extends ClientCommand {
   static override summary = 'Deploy or update a stack from Compose files';
   static override description =
     'Builds the services that have "build", unless a registry has their "image", and sends their images to the cluster. Then ' +
-    'prints the planned changes, applies them, and waits until all services have converged. In a terminal it asks before a dangerous change. ' +
+    'prints the planned changes, applies them, and waits until all services have converged. A dangerous change needs an answer in a terminal, or --yes. ' +
     'Objects that already match the files are not changed. The deploy is stored as a release. The supported Compose keys are ' +
     'listed in docs/reference/compose.md.';
 

@@ -13,6 +13,9 @@ import { type Finding, taskCount, warning } from './facts.ts';
 
 const tagOf = (spec: ServiceSpec): string => canonicalImage(unpinned(containerOf(spec).image));
 
+export const hasOfficialImage = (spec: ServiceSpec): boolean =>
+  tagOf(spec).startsWith('docker.io/library/');
+
 /**
  * The tags that move because the team has released its own code: those with a `build` key, and those behind a route,
  * apart from Docker's official images.
@@ -23,10 +26,7 @@ export const ownTags = (
 ): ReadonlySet<string> =>
   new Set([
     ...builtImages.map(canonicalImage),
-    ...services
-      .filter((spec) => routesIn([spec]).length > 0)
-      .map(tagOf)
-      .filter((tag) => !tag.startsWith('docker.io/library/')),
+    ...services.filter((spec) => routesIn([spec]).length > 0 && !hasOfficialImage(spec)).map(tagOf),
   ]);
 
 export function* tagMoved(
