@@ -1,4 +1,4 @@
-/** What a part of the main thread may ask of a logger: a pino logger fits. */
+/** The logger interface of the main thread's components, which a pino logger satisfies. */
 export type Log = {
   readonly debug: (fields: Readonly<Record<string, unknown>>, text: string) => void;
   readonly info: (fields: Readonly<Record<string, unknown>>, text: string) => void;
@@ -8,5 +8,5 @@ export type Log = {
 
 const nothing = (): void => undefined;
 
-/** Says nothing: for tests and short-lived tools. */
+/** Discards all messages, for tests and short-lived tools. */
 export const silentLog: Log = { debug: nothing, info: nothing, warn: nothing, error: nothing };

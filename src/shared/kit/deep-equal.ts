@@ -1,6 +1,6 @@
 /**
- * Equality of plain values: messages, lists, maps, bytes. A field that is there and undefined equals
- * one that is not there.
+ * Equality of plain values: messages, lists, maps, bytes. A field that is undefined equals
+ * a missing field.
  */
 
 /** Whether both values have the same content. Bytes compare by content; numbers as `Object.is`. */
@@ -13,7 +13,7 @@ export function deepEqual(a: unknown, b: unknown): boolean {
   return !Array.isArray(b) && recordsEqual(a, b);
 }
 
-/** Whether both hold the same bytes. Not constant in time: not for secrets. */
+/** Whether both hold the same bytes. It is not constant-time, so do not use it for secrets. */
 export function bytesEqual(a: Uint8Array, b: Uint8Array): boolean {
   return a.length === b.length && a.every((byte, index) => byte === b[index]);
 }

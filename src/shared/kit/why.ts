@@ -15,11 +15,11 @@ export function whyOf(error: unknown): string {
 export const codeOf = (error: unknown): unknown =>
   error instanceof Error && 'code' in error ? error.code : undefined;
 
-/** An error whose kind callers can tell by a code like the system's, such as `ETIMEDOUT`. */
+/** Creates an error with a `code` like that of a system error, such as `ETIMEDOUT`. */
 export const errorWithCode = (code: string, message: string): Error =>
   Object.assign(new Error(message), { code });
 
-/** The innermost such code of an error and its causes. */
+/** The `code` of the innermost error in the chain of causes that has one. */
 export function causeCodeOf(error: unknown): string | undefined {
   if (!(error instanceof Error)) return undefined;
   const code = codeOf(error);

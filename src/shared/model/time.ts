@@ -1,4 +1,4 @@
-/** Times and spans of the wire (seconds and nanoseconds) as milliseconds, and back. */
+/** Converts between protobuf's timestamps and durations (seconds and nanoseconds) and milliseconds. */
 import type { Duration, Timestamp } from '../wire/gen/well-known.ts';
 
 /** The wire form of a point in time given in milliseconds since 1970. */
@@ -12,19 +12,22 @@ export function millisOf(time: Timestamp | undefined): number {
   return time === undefined ? 0 : time.seconds * 1000 + time.nanos / 1_000_000;
 }
 
-/** Leaders whose clocks differ by less than this honor each other's times, so that nothing runs twice. */
+/**
+ * The tolerated clock skew between managers. Within it, a new leader trusts stored times, so that no scheduled work
+ * runs twice.
+ */
 export const CLOCKS_DIFFER_MS = 3 * 3_600_000;
 
 /** Whether the stored time of a past event shows that a clock was ahead then, or is behind now. */
 export const isInFuture = (atMs: number, nowMs: number): boolean => atMs > nowMs + CLOCKS_DIFFER_MS;
 
-/** The wire form of a span given in milliseconds, which may be negative. */
+/** The wire form of a duration given in milliseconds, which may be negative. */
 export function durationOf(ms: number): Duration {
   const seconds = Math.trunc(ms / 1000);
   return { seconds, nanos: Math.round((ms - seconds * 1000) * 1_000_000) };
 }
 
-/** The span in milliseconds; `missing` when there is none. */
+/** The duration in milliseconds, or `missing` if it is undefined. */
 export function durationMs(span: Duration | undefined, missing = 0): number {
   return span === undefined ? missing : span.seconds * 1000 + span.nanos / 1_000_000;
 }
@@ -35,7 +38,7 @@ const SMALL_UNITS = [
   ['us', 1_000n],
 ] as const;
 
-/** The span as Go writes durations, `1h2m3.5s`, in the shortest form. */
+/** Formats a duration as Go does, `1h2m3.5s`, in the shortest form. */
 export function durationText({ seconds, nanos }: Duration): string {
   const total = BigInt(seconds) * SECOND + BigInt(nanos);
   if (total === 0n) return '0s';
@@ -63,5 +66,5 @@ export function durationText({ seconds, nanos }: Duration): string {
 export const nanosOf = ({ seconds, nanos }: Timestamp): bigint =>
   BigInt(seconds) * 1_000_000_000n + BigInt(nanos);
 
-/** ISO 8601, to the second. Rounded down, so that a copy has everything before its stated time. */
+/** ISO 8601, to the second. Rounded down, so that a volume's copy contains all writes before the time that is printed for it. */
 export const secondText = (ms: number): string => new Date(ms).toISOString().replace(/\.\d+/, '');

@@ -94,7 +94,7 @@ export function hasCode(error: unknown, code: Code): error is RpcError {
 
 const isCode = (code: number): code is Code => code in GO_NAMES;
 
-/** A received status as an error; a number that is no code counts as Unknown. */
+/** Converts a received status to an error. An unknown number becomes the code Unknown. */
 export function rpcError(code: number, text: string): RpcError {
   return new RpcError(isCode(code) ? code : Code.UNKNOWN, text);
 }

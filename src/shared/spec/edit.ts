@@ -1,4 +1,4 @@
-/** Changes to one part of a service's spec, the rest as it was. */
+/** Functions that return a service's spec with one part changed. */
 import { ContainerSpec, EndpointSpec, type ServiceSpec, type TaskSpec } from '../wire/gen/specs.ts';
 import {
   HealthConfig,

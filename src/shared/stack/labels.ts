@@ -1,4 +1,4 @@
-/** Stacks: what one cluster file has brought, or one `docker stack deploy` before Skein took the swarm over. */
+/** The labels that assign objects to a stack. A stack is created from a Compose or cluster file, or by `docker stack deploy`. */
 import { STACK_LABEL } from '../model/stack-names.ts';
 import type { Mount } from '../wire/gen/types.ts';
 import { LABELS } from '../model/labels/table.ts';
@@ -15,7 +15,7 @@ type Owned = {
   };
 };
 
-/** Undefined for what was made by hand. */
+/** The name of the object's stack. Undefined if it was created outside a stack. */
 export function stackOf({ spec }: Owned): string | undefined {
   const { labels } = spec.annotations;
   return labels[CLUSTER_LABEL] ?? labels[DOCKER_LABEL];
@@ -25,7 +25,7 @@ export function stackOf({ spec }: Owned): string | undefined {
 export const declaringStackOf = ({ volumeOptions }: Mount): string | undefined =>
   volumeOptions?.labels[DOCKER_LABEL];
 
-/** The spec without the labels that say whose it is. */
+/** The spec without the stack labels. */
 export function withoutOwner<S extends Owned['spec']>(spec: S): S {
   const { [CLUSTER_LABEL]: _, [DOCKER_LABEL]: __, ...labels } = spec.annotations.labels;
   return { ...spec, annotations: { ...spec.annotations, labels } };
@@ -34,5 +34,5 @@ export function withoutOwner<S extends Owned['spec']>(spec: S): S {
 export const ofStack = <T extends Owned>(name: string, objects: readonly T[]): readonly T[] =>
   objects.filter((object) => stackOf(object) === name);
 
-/** Begins the names of the secrets that hold a stack's sent files. */
+/** The prefix of the names of the secrets that hold a stack's sent files. */
 export const secretPrefixOf = (stack: string): string => `${stack.slice(0, 18)}_file-`;

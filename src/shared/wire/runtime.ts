@@ -1,8 +1,8 @@
 /**
- * The two halves of protobuf's wire format that the generated codecs stand on.
+ * The protobuf reader and writer that the generated codecs use.
  *
- * A message is written from its end to its start: when a nested message's length is due, the
- * message already stands behind it, so nothing is measured twice and nothing is moved. One scratch
+ * A message is written backwards, from its end to its start. A nested message is therefore complete
+ * when its length prefix is written, so nothing is measured twice or moved. One scratch
  * buffer serves all writers of a thread; `finish` copies the bytes out.
  *
  * Reading refuses what it cannot represent: a truncated message, a wrong wire type, a group, or a
@@ -82,7 +82,7 @@ export class Writer {
     this.#start = capacityBytes;
   }
 
-  /** A mark for `close`: how many bytes stand behind the position now. */
+  /** The number of bytes written so far, which serves as the mark for `close`. */
   get length(): number {
     return this.#buffer.length - this.#start;
   }
@@ -100,7 +100,7 @@ export class Writer {
 
   /** An unsigned integer below 2^53. */
   varint(value: number): void {
-    // Tags and most lengths. This much is small enough to be inlined everywhere.
+    // The fast path for one byte, which covers tags and most lengths, and is small enough to be inlined.
     if (value < 0x80 && value >= 0 && this.#start > 0) this.#buffer[--this.#start] = value;
     else if (value >>> 0 === value) this.#uint32(value);
     else this.#anyVarint(value);
@@ -196,7 +196,7 @@ export class Writer {
     this.varint(value.length);
   }
 
-  /** Bytes as they are: fields that were encoded before. */
+  /** Writes fields that are already encoded, without a length. */
   raw(value: Uint8Array): void {
     if (value.length === 0) return;
     this.#ensure(value.length);
@@ -220,7 +220,7 @@ export class Writer {
     return out;
   }
 
-  /** The bytes written so far where they stand, until the next write; the writer is empty again. */
+  /** Returns a view of the bytes written so far, valid until the next write, and empties the writer. */
   take(): Uint8Array {
     const out = this.#buffer.subarray(this.#start);
     this.#start = this.#buffer.length;
@@ -233,7 +233,7 @@ export class Writer {
   }
 }
 
-/** Reads from a byte array; every getter moves on and checks the bounds. */
+/** Reads from a byte array; every method advances the position and checks the bounds. */
 export class Reader {
   readonly #buffer: Buffer;
   position: number;
@@ -361,7 +361,7 @@ export class Reader {
     return this.#buffer.subarray(at, at + size);
   }
 
-  /** The end of a nested message whose length stands here. */
+  /** Reads a nested message's length, and returns the offset of its end. */
   nested(outerEnd: number): number {
     const size = this.varint();
     const end = this.position + size;
@@ -377,7 +377,7 @@ export class Reader {
     this.#depth -= 1;
   }
 
-  /** Moves over a field that nobody knows; a field of `known` came with the wrong wire type. */
+  /** Skips an unknown field. Throws for a field in `known`, which must have had the wrong wire type. */
   skip(tag: number, known: ReadonlySet<number>): void {
     if (known.has(tag >>> 3)) {
       throw new WireError(`field ${tag >>> 3} has the wrong wire type ${tag & 7}`);

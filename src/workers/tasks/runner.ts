@@ -32,7 +32,10 @@ export type RunnerHost = {
 };
 
 const DONE: Outcome = { kind: 'done' };
-/** Reports the new process and ports, and repeats the operation that was interrupted. */
+/**
+ * The outcome after a task was restarted in place. It reports the new process and ports, and retries the interrupted
+ * operation.
+ */
 const RESUMED: Outcome = { kind: 'temporary', text: '' };
 
 export class TaskRunner {
@@ -184,7 +187,7 @@ export class TaskRunner {
     }
   }
 
-  /** Also called for a task that an earlier thread started. */
+  /** Reports the task's ports. It is also called for a task that was started before this thread. */
   async #reportPorts(): Promise<void> {
     try {
       const { controller } = this;

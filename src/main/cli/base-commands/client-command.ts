@@ -1,4 +1,4 @@
-/** What every command that speaks to a manager has: its socket, its output, its errors. */
+/** The base class of commands that call a manager. It handles the socket, output formats and errors. */
 import { Command, Flags, type Interfaces } from '@oclif/core';
 import type { Codec } from '../../../shared/wire/runtime.ts';
 import { withCluster } from '../connection.ts';
@@ -37,7 +37,7 @@ const formatFlag = Flags.string({
   default: 'table',
 });
 
-/** For commands that list. */
+/** The flags of list commands. */
 export const listFlags = {
   format: formatFlag,
   quiet: Flags.boolean({ char: 'q', description: 'Print only IDs' }),
@@ -52,7 +52,7 @@ export const listFlags = {
   'no-trunc': Flags.boolean({ description: 'Do not truncate IDs' }),
 };
 
-/** For commands that show one thing. */
+/** The flags of inspect commands. */
 export const inspectFlags = {
   format: formatFlag,
   pretty: Flags.boolean({
@@ -61,7 +61,7 @@ export const inspectFlags = {
   }),
 };
 
-/** For those that have a layout of Docker's. */
+/** The flags of inspect commands that also offer Docker's `--pretty` layout. */
 export const prettyFlags = {
   ...inspectFlags,
   pretty: Flags.boolean({ description: "Print a human-readable summary in Docker's layout" }),
@@ -76,9 +76,9 @@ export type ListFlags = {
 export type Listing<Row> = {
   readonly rows: readonly Row[];
   readonly id: (row: Row) => string;
-  /** `short` gives an id as this list shows it. */
+  /** The table's columns. `short` abbreviates an ID. */
   readonly columns: (short: (id: string) => string) => readonly Column<Row>[];
-  /** With typed fields. */
+  /** The row for `--format json`, with numbers and booleans instead of text. */
   readonly json: (row: Row) => Json;
 };
 
@@ -91,7 +91,7 @@ export abstract class OutputCommand extends Command {
     this.terminal.out(`${line}\n`);
   }
 
-  /** A list as the flags want it. */
+  /** Prints a list in the format that the flags select. */
   protected list<Row>(flags: ListFlags, { rows, id, columns, json }: Listing<Row>): void {
     const short = (text: string): string => (flags['no-trunc'] ? text : text.slice(0, SHORT_ID));
     const format = forFlag('format', () => formatOf(flags.format));
@@ -105,7 +105,7 @@ export abstract class OutputCommand extends Command {
     } else this.terminal.out(tableOf(rows, columns(short), this.terminal.columns));
   }
 
-  /** One object, whole: as JSON on one line, or everything that is not empty, for people. */
+  /** Prints one object: as a line of JSON, or as readable text without its empty fields. */
   protected async show<T>(
     flags: { readonly format: string },
     codec: Codec<T>,

@@ -20,7 +20,7 @@ import {
 import {
   IMAGE_UNUSED_LABEL,
   imageUnusedMs,
-  isValidImageUnused,
+  isValidImageRetention,
 } from '../../../shared/model/images/registries.ts';
 import { IMAGE_KEEP_LABEL, imageKeepOf } from '../../../shared/model/images/stored-images.ts';
 import { HTTPS_EDITS } from '../https/settings.ts';
@@ -43,7 +43,7 @@ function keepMsOf(text: string): number {
 function imageUnusedOf(text: string): string {
   if (text === 'never') return text;
   const ms = durationMsOf(text);
-  if (isValidImageUnused(ms)) return String(ms / 1000);
+  if (isValidImageRetention(ms)) return String(ms / 1000);
   throw new SyntaxProblem(`"${text}" is out of range; use a duration from 1h to 3650d, or never`);
 }
 

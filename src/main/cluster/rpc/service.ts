@@ -58,7 +58,7 @@ export type Handlers<S extends ServiceName> = {
 
 export type AnyHandler = (request: unknown, caller: Caller, third: unknown) => unknown;
 
-/** The types of a handler are checked by `implement`; from there on a call carries plain bytes. */
+/** Only tests for a function: `implement` has checked the handlers' types at compile time. */
 const isHandler = (value: unknown): value is AnyHandler => typeof value === 'function';
 
 /** A service with its handlers, ready for any listener. */
@@ -67,7 +67,7 @@ export type Implementation = {
   readonly methods: readonly { readonly method: Method; readonly handler: AnyHandler }[];
 };
 
-/** Joins handlers to their rows of the table. A method without a handler answers Unimplemented. */
+/** Pairs each handler with its method in the generated service table. A method without a handler answers Unimplemented. */
 export function implement<S extends ServiceName>(
   service: S,
   handlers: Partial<Handlers<S>>,

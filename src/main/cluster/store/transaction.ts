@@ -114,7 +114,7 @@ export type Commit = {
   /** Log index of the entry. */
   readonly index: number;
   readonly changes: readonly Change[];
-  /** Set on changes of awaited nodes, which are in no entry. `index` is then that of the last applied entry. */
+  /** Set for changes of `AwaitedNodes`, which are not written to the raft log. `index` is then that of the last applied entry. */
   readonly isLocal?: boolean;
 };
 
@@ -144,9 +144,12 @@ export class StoreError extends Error {
 
 /** The nodes that a new leader has not heard from (STO23). Disposing shows all nodes as the log has them. */
 export interface AwaitedNodes extends Disposable {
-  /** Whether the node is awaited, and no write of it is pending. */
+  /** Whether the node has not contacted this leader yet, and has no uncommitted write. */
   has(nodeId: string): boolean;
-  /** Shows these nodes as READY again. Their `updatedAt` is now, because grace periods count from a node's return. */
+  /**
+   * Shows these nodes as READY again. It sets their `updatedAt` to the current time, because grace periods count from a
+   * node's return.
+   */
   returned(nodeIds: readonly string[]): void;
 }
 

@@ -106,11 +106,11 @@ export interface TaskRow {
   /** -1 unless the task belongs to a job. */
   readonly jobIteration: number;
   readonly createdAtMs: number;
-  /** Agent's clock. */
+  /** The status's timestamp, by the agent's clock. */
   readonly statusAtMs: number;
-  /** Manager's clock; 0 when never applied. */
+  /** When the manager stored the status, by its own clock; 0 if it never has. */
   readonly appliedAtMs: number;
-  /** Last successful step. */
+  /** The status's message, which names the last successful step. */
   readonly message: string;
   /** Empty unless the task has failed or is blocked. */
   readonly err: string;

@@ -21,7 +21,7 @@ import type { Warning } from '../../../shared/client/consequences/check.ts';
 
 const SUFFIX_LETTERS = 5;
 
-/** `busybox-k3v9a` for `docker.io/library/busybox:1.36`. */
+/** A default service name, such as `busybox-k3v9a` for `docker.io/library/busybox:1.36`. */
 function nameFor(image: string): string {
   const last = image.split('/').at(-1) ?? image;
   const base = last.split(/[:@]/)[0]?.replaceAll(/[^A-Za-z0-9_-]/g, '') ?? '';

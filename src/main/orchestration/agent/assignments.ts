@@ -62,7 +62,7 @@ function sort(message: AssignmentsMessage): Sorted {
   return sorted;
 }
 
-/** What assignments need of the controller threads. */
+/** The calls that this module makes to the threads that run the tasks' controllers. */
 export type Controllers = Pick<
   TaskThreads,
   'assign' | 'remove' | 'changeSecrets' | 'changeConfigs' | 'replaceDependencies'

@@ -31,7 +31,7 @@ export class Reporter {
     this.#turns = turns;
   }
 
-  /** Queues a status; one of a lower state than the queued one is ignored. */
+  /** Queues a status, unless the task's queued status has a later state. */
   report(taskId: string, status: TaskStatus): void {
     const queued = this.#newest.get(taskId);
     if (queued !== undefined && queued.state > status.state) return;
@@ -68,7 +68,7 @@ export class Reporter {
     if (this.#sending) return;
     this.#sending = true;
     try {
-      // Batch the statuses of this turn.
+      // Wait for the other statuses of this event-loop iteration, to send them in one call.
       await new Promise<void>((resolve) => void this.#turns.soon(resolve));
       while (this.#send !== undefined && this.#isDue) await this.#sendSome(this.#send);
     } finally {

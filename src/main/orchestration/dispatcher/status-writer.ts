@@ -32,7 +32,7 @@ export const STATUS_WRITER = {
 
 export type Report = {
   readonly taskId: string;
-  /** The task's place in the store when the report arrived. */
+  /** The task's `TaskRow.place` when the report arrived, which saves a lookup by ID. */
   readonly place: number;
   /** The reporting node. */
   readonly nodeId: string;
@@ -53,7 +53,7 @@ export class StatusWriter {
   readonly #failures: Traffic;
   #reports = new Map<string, Report>();
   #timer: Cancel | undefined;
-  /** Windows that the oldest report has waited. */
+  /** How many batching windows the oldest queued report has waited. */
   #windows = 0;
   /** Calls in the current window. */
   #calls = 0;

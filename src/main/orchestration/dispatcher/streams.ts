@@ -15,7 +15,7 @@ export type Stream = {
 };
 export type AssignmentStream = Stream & {
   readonly assignments: NodeAssignments;
-  /** Ends its wait for its turn to send, if it waits. */
+  /** Removes the stream from the queue of streams that are waiting to send. */
   leaveQueue?: () => void;
 };
 
@@ -53,10 +53,13 @@ export class Streams {
   assigned = 0;
   readonly sessions = new ByNode<Stream>();
   readonly assignments = new ByNode<AssignmentStream>();
-  /** By service ID, the streams of the last commit's tasks: one for each task, until the change is not small. */
+  /**
+   * By service ID, the stream of each task that the last commit changed. A list stops growing once it exceeds
+   * `SMALL_CHANGE_TASKS`.
+   */
   readonly #marked = new Map<string, AssignmentStream[]>();
 
-  /** The streams of each small change in the last commit. */
+  /** For each service of which the last commit changed at most `SMALL_CHANGE_TASKS` tasks, those tasks' streams. */
   smallChanges(): Iterable<readonly AssignmentStream[]> {
     return this.#marked.values().filter(({ length }) => length <= SMALL_CHANGE_TASKS);
   }

@@ -1,4 +1,7 @@
-/** The node's side of the rules DSK1 to DSK7: it advances the mark on its disk, and shows it to the leader. */
+/**
+ * Lets the leader detect a node that was started from a snapshot or clone of its disk (DSK1 to DSK7). The node keeps
+ * advancing a mark on its disk and reports it, so a copy of the disk reports an outdated mark.
+ */
 import { randomUUID } from 'node:crypto';
 import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';

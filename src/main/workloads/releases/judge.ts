@@ -22,7 +22,7 @@ export function releaseJudge(term: JobTerm, load: LoadClient): Job {
   const busyUntilMs = new Map<string, number>();
   let ledSinceMs: number | undefined;
 
-  /** A client could not renew its lock without a leader, so a new leader waits in full. */
+  /** When a stack's lock expires. A new leader waits a whole lock period, because clients could not renew during the election. */
   const freeAtMs = (stack: string): number =>
     store.head((view) => {
       const lock = LOCK.get(view, stackKey(stack));

@@ -15,7 +15,7 @@ import { hasSwitched } from './checks.ts';
 import { isLeaders, liveLock } from './locks.ts';
 import { CHECK, checkOf, LOCK, RELEASE, releaseKey, releasesOf, stackKey } from './stored.ts';
 
-/** After this time, as under an older leader or in a backup, a failure says nothing about the release. */
+/** A check that is this overdue, as after a restore from a backup, can no longer blame a failure on the release. */
 const OVERDUE_MS = 3_600_000;
 
 /** Takes the lock, unless a client has it or nothing is left to check. */

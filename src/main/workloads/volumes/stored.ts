@@ -21,15 +21,15 @@ import { stackOf } from '../../../shared/stack/labels.ts';
 
 export const volumeRecords = new RecordKind('volume', VolumeRecord, ({ name }) => name);
 
-/** At most one for a name. */
+/** The user's settings for volumes, with at most one record for each name. */
 export const volumePolicies = new RecordKind('volume-policy', VolumePolicy, ({ name }) => name);
 
 export const volumeDiscards = new RecordKind('volume-discard', VolumeDiscard, ({ name }) => name);
 
-/** At most one for a name. */
+/** The history of each volume's copies, with at most one record for each name. */
 export const copyHistories = new RecordKind('copy-history', CopyHistory, ({ name }) => name);
 
-/** Former homes that a record lists. */
+/** How many former homes a record lists. A volume's home is the node that has its current data. */
 const FORMER_HOMES_MAX = 8;
 
 /** The mode that the user has set for a volume, by its own name or else by its template. */
@@ -37,7 +37,7 @@ export function policyModeOf(view: View, name: string, source: string): VolumeMo
   return policiesOf(view, name, source).find(({ mode }) => mode !== VolumeMode.UNSET)?.mode;
 }
 
-/** A record, or only the names of a volume. Without a record, a volume inherits nothing. */
+/** A volume's record, or only its names if it has none. It then inherits no settings from a stack. */
 type Volume = Pick<VolumeRecord, 'name' | 'source'> &
   Partial<Pick<VolumeRecord, 'stack' | 'users'>>;
 
@@ -106,7 +106,7 @@ export const placeOf = (node: Node): VolumePlace => ({
   hostname: node.description?.hostname ?? node.id,
 });
 
-/** The record with another home, or with none; the one that it had becomes a former home. */
+/** Returns the record with a new home, or without one, and adds its previous home to the former homes. */
 export function rehomed(
   record: VolumeRecord,
   home: VolumePlace | undefined,

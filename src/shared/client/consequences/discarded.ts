@@ -205,7 +205,7 @@ export function* discarded(update: Update): Iterable<Finding> {
   const { facts, stored, after } = update;
   const effect = stored && taskCount(stored.spec) > 0 ? effectOf(update, stored.spec) : undefined;
   if (stored !== undefined && effect !== undefined) {
-    // Each deploy replaces the containers of a built service, and a daily question is not read (CHG23).
+    // Each deploy replaces the containers of a built service, and a prompt on every deploy would be ignored (CHG23).
     const dangerous = storedImageOf(stored.spec.task) === undefined && !originOf(stored.spec);
     for (const finding of lostVolumes(facts, stored, effect)) yield { ...finding, dangerous };
   }

@@ -8,15 +8,21 @@ import { isOneOff, type Judgement } from './convergence.ts';
 import { type Diagnosis, serviceObject, skeinCommand } from '../diagnosis/diagnosis.ts';
 import { type Condition, serviceConditions } from '../service-conditions.ts';
 
-/** The nodes' reports about the previous tasks, or about a listener that is opening, are replaced within this time. */
+/**
+ * How long to wait for nodes to replace stale reports, such as those about the previous tasks or a port that was not
+ * yet open.
+ */
 const SETTLE_MS = 10_000;
-/** If the new tasks' first requests fail too, a high share of 5xx stays a cause for a minute after the last of them. */
+/**
+ * The longer wait for `route-errors`, which stays listed for a minute after the last 5xx, even if that came from a
+ * starting task.
+ */
 const ERRORS_SETTLE_MS = 90_000;
 const CHECK_EVERY_MS = 500;
 
 export type Candidate = { readonly service: Service; readonly judgement: Judgement };
 
-/** A job's condition is about its earlier runs. */
+/** Whether to check that the service serves. Jobs are skipped, because their condition describes earlier runs. */
 const isToServe = ({ service, judgement }: Candidate): boolean =>
   judgement.outcome === 'converged' && judgement.ready > 0 && !isJob(service.spec);
 
@@ -24,7 +30,7 @@ const isOfVisitors = ({ code }: Condition['causes'][number]): boolean => code ==
 
 function failureOf(service: Service, condition: Condition): Diagnosis | undefined {
   const { state, ready, endpoints, causes } = condition;
-  // Its tasks have completed, unless one that ran has failed since.
+  // A one-off service without ready tasks has completed, unless a task has crashed.
   if (ready === 0 && isOneOff(service) && !causes.some(({ code }) => isCrash(code)))
     return undefined;
   // The nodes' own settings turn routes off, which no release can change. The CLI warns about that.
@@ -49,8 +55,8 @@ function failureOf(service: Service, condition: Condition): Diagnosis | undefine
 }
 
 /**
- * A published port may be optional, tasks need not reach each other, a route may fail only in part, and a long task
- * may have done its work, so these alone are no failure.
+ * The causes that give a warning instead of failing the rollout. A published port may be optional, tasks need not reach
+ * each other, a route may fail only in part, and a long-running task that has exited may have finished its work.
  */
 const WARNED = [
   'port-closed',
@@ -77,7 +83,7 @@ function warningOf(service: Service, { causes, endpoints }: Condition): Diagnosi
   return warning;
 }
 
-/** For crashes that have not failed the rollout, such as those of tasks from before the change (RLS34). */
+/** The warning about crashes that have not failed the rollout, such as those of tasks from before the change (RLS34). */
 function crashWarningOf(service: Service, { causes }: Condition): Diagnosis | undefined {
   const crash = causes.find(({ code }) => isCrash(code));
   if (crash === undefined) return undefined;

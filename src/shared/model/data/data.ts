@@ -37,7 +37,7 @@ export type DataUse = {
 /** A task, or the task that a slot is about to get. */
 export type Claimant = VolumeOwner & {
   readonly spec: TaskSpec;
-  /** Takes the place of the stored service, which a one-off command may lack. */
+  /** Used instead of looking the service up, because a one-off command may have no stored service. */
   readonly service?: Service;
 };
 
@@ -132,7 +132,7 @@ export function dataUses(task: Claimant, reported: ReportedData): readonly DataU
   ];
 }
 
-/** With every sent file that is data once a container has changed it. */
+/** Like `dataUses`, but also with every sent file that would become data if a container changed it. */
 export const possibleDataUses = (task: Claimant): readonly DataUse[] =>
   dataUses(task, {
     ...UNREPORTED,

@@ -62,7 +62,10 @@ export const directoryVolumeName = (name: string, directory: string): string =>
 /** The directory on a volume's home in which it is captured. */
 export const mirrorDirectory = (recordId: string): string => `capture-${recordId}`;
 
-/** Stands for the mirror in a job to discard it. An older node, which would not wait for a backup that reads it, finds no such directory. */
+/**
+ * The name that a discard job uses for the capture directory. An older node does not know it, and so cannot delete a
+ * directory that a backup is reading.
+ */
 export const MIRROR_DISCARD = 'mirror';
 
 /** The parts of a volume's settings, which are replaced separately: by their keys in files, and their fields. */

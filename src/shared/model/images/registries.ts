@@ -37,11 +37,12 @@ export const IMAGE_UNUSED_LABEL = LABELS.imageUnused.key;
 
 const DAY_MS = 86_400_000;
 
-export const isValidImageUnused = (ms: number): boolean => ms >= 3_600_000 && ms <= 3650 * DAY_MS;
+export const isValidImageRetention = (ms: number): boolean =>
+  ms >= 3_600_000 && ms <= 3650 * DAY_MS;
 
 /** Undefined if no image is to be removed, which also holds for a label that cannot be read. */
 export function imageUnusedMs({ annotations }: ClusterSpec): number | undefined {
   const label = annotations.labels[IMAGE_UNUSED_LABEL];
   const ms = label === undefined ? 7 * DAY_MS : Math.round(Number(label) * 1000);
-  return isValidImageUnused(ms) ? ms : undefined;
+  return isValidImageRetention(ms) ? ms : undefined;
 }

@@ -23,7 +23,7 @@ const PROGRAMS = {
   },
 } as const;
 
-/** The first that restores holes. */
+/** The oldest restic that restores sparse files. */
 const SPARSE_RESTIC = '0.15.0';
 
 /** The version in a program's output; empty if there is none. */

@@ -97,7 +97,7 @@ test('[AL15] an address asked for is had, or waited for and nothing else', () =>
   assert.equal(lastByte(world, two), 2);
 });
 
-test('[AL15] an address that can never be had is refused in words', () => {
+test('[AL15] a permanently unavailable address fails with a reason', () => {
   const world = new World();
   const network = world.network({ name: 'web', subnet: '10.5.0.0/24' });
   for (const [wanted, why] of [

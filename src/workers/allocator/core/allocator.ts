@@ -17,7 +17,7 @@ import type { Waiter } from './wait-list.ts';
 
 type Of<T extends ToAllocator['t']> = Extract<ToAllocator, { readonly t: T }>;
 
-/** Where each pool continues, by its name. The store does not have this. */
+/** For each pool's name, the position at which its search for a free value continues. It is not in the store. */
 export type Cursors = ReadonlyMap<string, number>;
 
 export class Allocator {
@@ -206,7 +206,7 @@ export class Allocator {
     const text = this.#networks.grant(network) ?? '';
     if (this.#networks.ingress !== ingress) this.#nodes.attachIngress(network);
     if (text !== '') network.join(this.#agenda.networks);
-    // Its waiters can now proceed, or need a new reason.
+    // Wake the network's waiters: they can proceed now, or must report a different reason for waiting.
     if (text !== network.text || text === '') this.#agenda.wakeAll(network.queue.drain());
     this.#emit(network, text);
     if (network.grant === undefined) return;
@@ -220,7 +220,7 @@ export class Allocator {
     if (text !== service.text) this.#agenda.wakeAll(service.tasks.drain());
     this.#emit(service, text);
     if (typeof outcome === 'string') return;
-    // Its tasks no longer need the ingress address that they wait for.
+    // The service has left the ingress network, so wake its tasks that are waiting for an address there.
     if (left !== undefined) this.#agenda.wakeAll(this.#tasks.waitingIn(left, service));
     const { revision } = service.wants;
     this.#answers.push({ t: 'service', service: service.handle, revision, ...outcome });

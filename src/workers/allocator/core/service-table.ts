@@ -32,7 +32,7 @@ export class ServiceEntry extends Waiter {
   heldPorts: readonly PublishedPort[] = [];
   /** Whether it is fully allocated. */
   allocated = false;
-  /** Its tasks that wait for that. */
+  /** The tasks that wait until the service is allocated. */
   readonly tasks = new WaitList();
 
   constructor(handle: number, wants: ServiceWants) {
@@ -58,7 +58,7 @@ export class ServiceTable {
   readonly #networks: NetworkTable;
   readonly #ports = new PortTable();
   readonly #services = new Map<number, ServiceEntry>();
-  /** Services that wait for a port; at most one list for each port there is. */
+  /** For each published port, the services that wait for it. */
   readonly #portLists = new Map<PortKey, WaitList>();
   /** The fixed virtual IPs in use. Their networks reserve them, so they come from no pool. */
   readonly #fixed = new Set<string>();
@@ -181,7 +181,10 @@ export class ServiceTable {
     return [...networks];
   }
 
-  /** The service's fixed address there, unless another service has it. It then gets any address, so two can swap. */
+  /**
+   * The service's fixed address on the network, if it is free. Otherwise the service gets any address, which lets two
+   * services swap theirs.
+   */
   #availableFixed(service: ServiceEntry, network: NetworkEntry): string | undefined {
     const address = fixedOn(network, service.wants);
     if (address === undefined) return undefined;

@@ -12,7 +12,7 @@ function soleAnswer(messages: readonly Message[]): Message {
   return messages[0]!;
 }
 
-test('[RAFT1] one vote a term, for the first that asks and for it again', () => {
+test('[RAFT1] a member votes for the first candidate of a term, and repeats only that vote', () => {
   const voter = new Member(1n, THREE);
   const ask = (from: bigint, term: number): boolean =>
     !soleAnswer(voter.receive(MessageType.MsgVote, from, { term, ...LAST })).reject;
@@ -29,13 +29,13 @@ test('[RAFT1] a vote survives a restart', () => {
   assert.equal(soleAnswer(voter.receive(MessageType.MsgVote, 2n, LAST)).reject, false);
 });
 
-test('[RAFT1] who follows a leader of this term votes for nobody', () => {
+test('[RAFT1] a follower with a leader rejects votes in that term', () => {
   const voter = new Member(1n, THREE);
   voter.receive(MessageType.MsgHeartbeat, 2n, { term: 3 });
   assert.equal(soleAnswer(voter.receive(MessageType.MsgVote, 3n, LAST)).reject, true);
 });
 
-test('[RAFT1] who does not know itself to be a voter votes too', () => {
+test('[RAFT1] a member votes even if it does not yet know that it is a voter', () => {
   const unaware = new Member(4n, THREE);
   for (const type of [MessageType.MsgPreVote, MessageType.MsgVote]) {
     const answer = soleAnswer(unaware.receive(type, 2n, { term: 2, ...LAST }));

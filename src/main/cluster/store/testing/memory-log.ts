@@ -97,7 +97,7 @@ export class MemoryLog implements Log {
     this.#follower?.committed(this.#lastIndex, bytes);
   }
 
-  /** The log goes on behind a snapshot. */
+  /** Skips forward to the index of a snapshot. */
   compact(index: number): void {
     assert(this.#pending.length === 0 && index >= this.#lastIndex, 'a snapshot of the past');
     this.#committedIndex = this.#lastIndex = index;

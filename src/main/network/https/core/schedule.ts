@@ -15,7 +15,7 @@ export const KEEP_UNUSED_MS = 30 * DAY;
 /** Four attempts in the first hour: Let's Encrypt allows five failed validations of a host per hour. */
 const BACKOFF_MS = [MINUTE, 5 * MINUTE, 15 * MINUTE, HOUR, 2 * HOUR, 4 * HOUR];
 const BACKOFF_MAX_MS = 6 * HOUR;
-/** An expiry or a deploy shortens the backoff at most to this. */
+/** The shortest backoff when a deploy or the certificate's expiry brings a retry forward. */
 const HURRIED_MS = 15 * MINUTE;
 const FAILURES_PER_HOUR = 5;
 const RETRY_AFTER_MAX_MS = 7 * DAY;
@@ -29,7 +29,7 @@ export type Step = {
   readonly atMs: number;
 };
 
-/** The first retries are quick, so a shortened backoff could exceed the limit in the first hour. */
+/** When the CA's hourly limit of failures allows another attempt. A shortened backoff must not end earlier. */
 const limitEndMs = (count: number, sinceMs: number): number =>
   count < FAILURES_PER_HOUR ? 0 : sinceMs + HOUR;
 
@@ -37,8 +37,8 @@ export const blockedUntilMs = ({ failure }: StoredCertificate, { directory }: Au
   failure?.directory === directory ? failure.blockedUntilMs : 0;
 
 /**
- * Makes due what was scheduled by a clock that was ahead (CRT16). An ACME certificate has the authority's times, so a
- * start in the future means that this host is behind, and a new order would not help.
+ * Resets times that a wrong clock set far in the future, so that their steps are due now (CRT16). An ACME certificate's
+ * start is left alone: it comes from the CA, so if it is in the future, this host's clock is behind.
  */
 export function withPlausibleTimes(stored: StoredCertificate, nowMs: number): StoredCertificate {
   const { source, issued, failure, renewAtMs, checkAtMs } = stored;
@@ -133,7 +133,7 @@ export function withFailure(
   return { ...stored, failure, renewalRequested: false };
 }
 
-/** After a deploy, whose author may have fixed the cause. */
+/** Brings the next attempt forward after a deploy, which may have fixed the cause of the failure. */
 export function withEarlyRetry(stored: StoredCertificate, failedAtMs: number): StoredCertificate {
   const { failure } = stored;
   if (failure === undefined) return stored;
@@ -145,7 +145,7 @@ export function withEarlyRetry(stored: StoredCertificate, failedAtMs: number): S
   return { ...stored, failure: { ...failure, retryAtMs: Math.min(failure.retryAtMs, earlyMs) } };
 }
 
-/** The authority's suggestion (RFC 9773). */
+/** The period in which the CA suggests renewing a certificate (RFC 9773). */
 export type RenewalWindow = {
   readonly startMs: number;
   readonly endMs: number;

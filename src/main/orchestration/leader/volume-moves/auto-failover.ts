@@ -50,14 +50,14 @@ import { isInFailedPool } from '../../../workloads/volumes/failed-pool.ts';
 
 const { FAILOVER, MOVE } = VolumeOperationKind;
 
-/** No event announces that a copy has become too old. */
+/** The polling interval. It is needed because no event fires when a copy becomes too old. */
 const CHECK_MS = 10_000;
 /** Retry delay after an automatic failover has failed. */
 const RETRY_MS = 30_000;
-/** Nodes supply some of the text. */
+/** The stored reason why a failover waits is truncated, because part of it comes from nodes. */
 const OBSTACLE_LENGTH_MAX = 1000;
 
-/** A volume, with all that must fail over together. */
+/** A volume, and the group of volumes that must fail over with it. */
 type Subject = Context & {
   readonly ledger: Ledger;
   readonly volume: Volume;
@@ -86,7 +86,7 @@ const copyOn = (record: VolumeRecord, { nodeId }: VolumePlace): VolumeStandby | 
     ? currentCopiesOf(record).find(({ place }) => place?.nodeId === nodeId)
     : undefined;
 
-/** The standby with the newest copy that is up and has all volumes of one instant, or why none will do. */
+/** Of the standbys that are up and have a consistent copy of the whole group, the newest. A string says why there is none. */
 function sourceOf({ view, env, ledger, volume, group }: Subject): VolumePlace | string {
   const copies = currentCopiesOf(volume.value).filter(({ place, capturedAt }) =>
     group.every(({ value }) => place && deepEqual(copyOn(value, place)?.capturedAt, capturedAt)),
@@ -183,7 +183,7 @@ function whyClusterWaits({ view, volume, group }: Subject): string | undefined {
 /** The node whose copies take over, and the node that runs the tasks. */
 type Plan = { readonly source: VolumePlace; readonly target: VolumePlace };
 
-/** A string says why the volumes wait. */
+/** Plans the failover, or returns the reason why it must wait. */
 function planOf(subject: Subject): Plan | string {
   const { view, group } = subject;
   const source =
@@ -229,7 +229,7 @@ const promotion =
 function takeOver(subject: Subject): Action {
   const { env, ledger, volume, group } = subject;
   const facts = { recordId: volume.id, lease: leaseOf(volume.value), ledger, newId: env.newId };
-  // The takeover stays until the operation has ended.
+  // Keep the lease's takeover record until the failover operation has ended.
   if (volume.value.operation?.takeoverId)
     return storing(subject, volume, whileHomeIsLost(facts, true));
   const plan = planOf(subject);
@@ -242,7 +242,10 @@ function takeOver(subject: Subject): Action {
   return change === NOTHING && isFenced ? { write: promotion(subject, plan) } : change;
 }
 
-/** A home that is cut off cannot learn that its fence is gone, so its standbys must keep renewing the lease. */
+/**
+ * Ends a lease. While the volume's node is cut off it cannot learn of that, and would fence itself, so the standbys
+ * keep renewing.
+ */
 function endLease(context: Context, volume: Volume): Action {
   const lease = leaseOf(volume.value);
   if (lease === undefined || !isVolumeLost(context.view, volume.value))

@@ -34,7 +34,7 @@ export class Creation {
   hasCreated = false;
   /** Whether the created container takes over anonymous volumes. */
   inherits = false;
-  /** For a container that is created again: the previous task's volumes with data, or its own. */
+  /** When the container is recreated: the anonymous volumes with data to keep, which are the previous task's or its own. */
   writtenVolumes: readonly ContainerMount[] = [];
   covers: Covers = {};
   readonly #parts: DockerParts;
@@ -179,7 +179,7 @@ export function isNotFound(error: unknown): boolean {
   return error instanceof EngineError && error.statusCode === 404;
 }
 
-/** Copied files land below a tmpfs. A read-only one holds nothing else, so it would only hide them. */
+/** Drops each read-only tmpfs that would hide a file copied into the container. Such a tmpfs is always empty. */
 function withoutCovers(spec: ContainerSpec, files: readonly TaskFile[]): ContainerSpec {
   const mounts = spec.mounts.filter(
     ({ type, readonly, target }) =>

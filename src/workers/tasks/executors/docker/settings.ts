@@ -76,7 +76,7 @@ export function containerSettings(
     StopTimeout: Math.ceil(durationMs(spec.stopGracePeriod, GRACE_MS) / 1000),
     Tty: spec.tty,
     OpenStdin: spec.openStdin,
-    // The end of the client's input reaches the command.
+    // For `skein run`, close the command's stdin when the client's input ends.
     ...(isRun(task.serviceAnnotations) && { StdinOnce: spec.openStdin }),
     ...(spec.healthcheck && { Healthcheck: healthcheck(spec.healthcheck) }),
     ExposedPorts: Object.fromEntries(
@@ -99,7 +99,10 @@ export function containerSettings(
 const exposed = ({ labels: own }: ContainerSpec): string[] =>
   Array.from(own[EXPOSE_LABEL]?.match(/\d+/g) ?? [], (port) => `${port}/tcp`);
 
-/** Log shippers and dashboards name a container by these. Compose itself ignores a container without its other labels. */
+/**
+ * Compose's project and service labels, by which log shippers and dashboards name containers. Compose ignores a
+ * container that has only these.
+ */
 function composeLabels({ serviceAnnotations: service, spec }: Task): Record<string, string> {
   const stack = service.labels[STACK_LABEL];
   if (stack === undefined || !hasComposeDefaults(service) || isRun(service)) return {};
@@ -238,7 +241,7 @@ function portKey(port: PortConfig): string {
 /** A published port of 0 leaves the choice to the engine. */
 type Binding = { readonly HostIp?: string; readonly HostPort: string };
 
-/** Empty for all addresses. */
+/** The host addresses to which a port is bound. An empty list means all addresses. */
 function hostAddresses(task: Task, port: PortConfig): readonly string[] {
   const asked = addressesOf(portOptionsOf(task.serviceAnnotations.labels, port));
   if (!asked.every(isWildcard) || !isStubResolverPort(port.publishedPort)) return asked;
