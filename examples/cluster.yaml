@@ -8,10 +8,10 @@ servers:
 backup_targets:
   vault:
     location: s3:https://s3.example.com/BUCKET/shop
-    passphrase: { file: passphrase.txt }
-    credentials: { file: s3.env }
+    passphrase: { file: ~/shop-keys/passphrase.txt }
+    credentials: { file: ~/shop-keys/s3.env }
 dns_providers:
-  example.com: { type: cloudflare, token: { file: token.txt } }
+  example.com: { type: cloudflare, token: { file: ~/shop-keys/token.txt } }
 alerts:
-  team: { type: slack, url: { file: slack-url.txt } }
-  monitor: { type: monitor, url: { file: monitor-url.txt } }
+  team: { type: slack, url: { file: ~/shop-keys/slack-url.txt } }
+  monitor: { type: monitor, url: { file: ~/shop-keys/monitor-url.txt } }

@@ -25,7 +25,8 @@ const pointNamesAt = (reader: Reader, address: string): Promise<string> =>
   );
 
 async function saveAccounts(reader: Reader, ...names: readonly string[]): Promise<void> {
-  for (const name of names) await reader.write(name, reader.lab.accounts[name] ?? assert.fail());
+  for (const name of names)
+    await reader.saveKeys({ [name]: reader.lab.accounts[name] ?? assert.fail() });
 }
 
 async function assertData(reader: Reader, stack: string): Promise<void> {
@@ -84,9 +85,9 @@ async function database(reader: Reader): Promise<void> {
   // All later commands run without the file.
   await reader.type('mv .env ~/production.env');
   await reader.upTo('passphrase.txt');
+  await reader.inline('mkdir -p -m 700 ~/shop-keys');
   await saveAccounts(reader, 's3.env');
   await reader.run('backup target create');
-  await reader.type('rm s3.env passphrase.txt');
   await reader.run('select * from orders', { prints: /tea/ });
   await reader.type("skein exec db -- psql -U shop -c 'drop table orders; create table today ()'");
   await reader.run('volume rm');
@@ -157,9 +158,8 @@ async function production(reader: Reader): Promise<void> {
   for (const host of ['shop', 'staging'])
     cloudflare.records.set(host, { ...record, name: `${host}.example.test` });
   await saveAccounts(reader, 'token.txt', 'slack-url.txt', 'monitor-url.txt');
-  await reader.type("echo '*.txt' | tee -a .gitignore >> .dockerignore");
   await reader.run('cluster apply', {
-    prints: /worker -> manager[^]*vault: passphrase not compared/,
+    prints: /worker -> manager[^]*Not compared: tokens/,
   });
   await reader.run('stack deploy', { prints: /dns adopt/ });
   await reader.inline('skein dns adopt shop.example.com');

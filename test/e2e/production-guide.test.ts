@@ -14,7 +14,7 @@ import { Undo } from '../support/undo.ts';
 import { until } from '../support/until.ts';
 
 const COMMANDS = stepsIn(STEPS).flatMap(({ kind, text }) => (kind === 'sh' ? text : []));
-const IMPORT = 'skein env import .env';
+const IMPORT = 'skein env import ~/shop-keys/shop.env';
 const APPLY = 'skein cluster apply';
 const RESTORE = `${APPLY} --restore vault`;
 const PASSPHRASE = `the backups' "long" $passphrase`;
@@ -89,7 +89,7 @@ async function followGuide(reader: Reader): Promise<void> {
   await reader.type(create);
   await reader.type(deploy, { code: 1, prints: /skein env import/ });
   assert.ok(STEPS.includes(`\`${IMPORT}\``));
-  await reader.type(`${IMPORT}; rm .env`);
+  await reader.type(`${IMPORT}; rm ~/shop-keys/shop.env`);
   await reader.type(deploy);
   await reader.type(`skein exec db -- psql -U shop -c "create table orders as select 'tea'"`);
   for (const line of checks.slice(0, -1)) await reader.type(line);
@@ -150,9 +150,9 @@ async function rebuild(reader: Reader, old: readonly number[]): Promise<void> {
   await testRestore(reader);
   serverOf(reader, 8).kill();
   last.kill();
-  await reader.write('passphrase.txt', WRONG_PASSPHRASE);
+  await reader.saveKeys({ 'passphrase.txt': WRONG_PASSPHRASE });
   await reader.type(RESTORE, { code: 1, prints: /cannot restore[^]*passphrase/ });
-  await reader.write('passphrase.txt', PASSPHRASE);
+  await reader.saveKeys({ 'passphrase.txt': PASSPHRASE });
 
   const records = structuredClone(reader.lab.cloudflare.records);
   // The backup is older than server4, so the restored cluster does not know that DNS record.
@@ -194,11 +194,13 @@ test(
       ...APPLICATION,
       'cluster.yaml': lab.adapt(CLUSTER_FILE),
       'compose.yaml': lab.adapt(COMPOSE_FILE),
-      '.env': 'DB_PASSWORD=example\n',
-      'passphrase.txt': `${PASSPHRASE}\n`,
-      ...lab.accounts,
     };
     for (const [name, text] of Object.entries(files)) await reader.write(name, text);
+    await reader.saveKeys({
+      'shop.env': 'DB_PASSWORD=example\n',
+      'passphrase.txt': `${PASSPHRASE}\n`,
+      ...lab.accounts,
+    });
 
     try {
       await followGuide(reader);

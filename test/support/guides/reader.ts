@@ -94,6 +94,12 @@ export class Reader {
     return this.lab.laptop.write(`${this.#directory}/${name}`, text, '600');
   }
 
+  /** Writes files to `~/shop-keys`, where the guides keep keys. */
+  async saveKeys(files: Readonly<Record<string, string>>): Promise<void> {
+    for (const [name, text] of Object.entries(files))
+      await this.lab.laptop.write(`shop-keys/${name}`, text, '600');
+  }
+
   async #advance(count: number): Promise<void> {
     for (const step of this.#steps.splice(0, count)) {
       if (step.kind === 'sh') await this.type(step.text);

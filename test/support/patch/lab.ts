@@ -104,11 +104,13 @@ export class PatchLab implements AsyncDisposable {
       ...APPLICATION,
       'cluster.yaml': guide.adapt(CLUSTER_FILE).replaceAll('root@', 'admin@'),
       'compose.yaml': guide.adapt(options.composeFile),
-      '.env': 'DB_PASSWORD=example\n',
-      'passphrase.txt': 'the passphrase of the backups\n',
-      ...guide.accounts,
     };
     for (const [name, text] of Object.entries(files)) await lab.reader.write(name, text);
+    await lab.reader.saveKeys({
+      'shop.env': 'DB_PASSWORD=example\n',
+      'passphrase.txt': 'the passphrase of the backups\n',
+      ...guide.accounts,
+    });
     return lab;
   }
 
@@ -150,7 +152,7 @@ export class PatchLab implements AsyncDisposable {
       copyFileSync(image, server.pathOf('/var/tmp/postgres.tar'));
       await server.sh('docker load -qi /var/tmp/postgres.tar');
     }
-    await reader.type('skein env import .env; skein stack deploy');
+    await reader.type('skein env import ~/shop-keys/shop.env; skein stack deploy');
     await this.sql('create table orders (id int primary key)');
     await this.untilHealthy();
   }
