@@ -5,7 +5,9 @@ import type { FromPlacement, ToPlacement } from '../../shared/lanes/placement.ts
 import { serveComputing, type ThreadStart } from '../../shared/lanes/serve.ts';
 import { Turns } from './turns.ts';
 
-/** Serves one lane until the main thread ends it. All state arrives over the lane. */
+/**
+ * Handles the main thread's messages until it closes the channel (lane). All state arrives in them.
+ */
 export async function run(start: ThreadStart): Promise<void> {
   nameThread('placement');
   flushCompileCache(); // a killed thread would not write its cache

@@ -1,4 +1,4 @@
-/** When the thread decides, and what it answers. */
+/** Tests when the placement thread runs a scheduling pass, and what it replies. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { FromPlacement, ToPlacement } from '../../shared/lanes/placement.ts';
@@ -21,7 +21,7 @@ class Thread {
   #answers: FromPlacement[] = [];
   wakeAtMs: number | undefined;
 
-  /** Hands over messages at a time; the answers to them. */
+  /** Delivers messages at the given time, and returns the replies. */
   receive(nowMs: number, ...messages: readonly ToPlacement[]): readonly FromPlacement[] {
     this.#answers = [];
     const send = (answer: FromPlacement): boolean => this.#answers.push(answer) > 0;
@@ -47,7 +47,7 @@ test('[PL40] nothing is decided before the batch is complete', () => {
   assert.equal(thread.wakeAtMs, undefined);
 });
 
-test('[PL40] several batches at once are one turn, answered with the last number', () => {
+test('[PL40] batches that arrive together are scheduled in one pass, which acknowledges the last batch number', () => {
   const thread = new Thread();
   const [placed, waiting, turned, ...rest] = thread.receive(
     0,
@@ -63,7 +63,7 @@ test('[PL40] several batches at once are one turn, answered with the last number
   assert.deepEqual(rest, []);
 });
 
-test('[PL40] the thread calls itself when the engine asked for it', () => {
+test('[PL40] the thread runs another pass at the time that the scheduler requested, without a new message', () => {
   const thread = new Thread();
   thread.receive(0, ...CLUSTER, place(0, 1), { t: 'turn', turn: 1 });
   const other: ToPlacement = { t: 'node', node: 1, facts: nodeFacts({ nanoCpus: 0 }) };

@@ -11,13 +11,16 @@ import type { NodeTable } from './node-table.ts';
 import { evenRank } from './order.ts';
 import type { Tally } from './tally.ts';
 
-/** The cost of visiting a node along the ladder, relative to listing and sorting one. */
+/** The cost of visiting a node during a ladder walk, relative to putting it on a sorted list. */
 const PASSING_COST = 3;
 
 /** An exclusive upper bound on replica counts. */
 const REPLICAS_MAX = 2 ** 31;
 
-/** A taint is the avoidance above these bits, and the failures in them. */
+/**
+ * A node's taint packs two numbers: its failure count in the low bits, and its avoidance (see
+ * `avoid`) above.
+ */
 const FAILURE_BITS = 8;
 
 export class Choice {
@@ -26,26 +29,32 @@ export class Choice {
   readonly #leaving: Tally;
   #service = -1;
   #profile: CompiledProfile | undefined;
-  /** The capacity of the columns, in nodes. */
+  /** How many nodes the per-node arrays below can hold. */
   #room = 0;
-  /** Two words per node: the service's active tasks (0 outside a search) and their tally entry. */
+  /**
+   * Two words per node: its count of the service's active tasks (0 outside a search), and the index
+   * of that count's entry in the tally.
+   */
   #counted = new Int32Array(0);
-  /** Failures on each tainted node, during the search; otherwise 0. */
+  /** Each node's taint (its penalty for recent failures) during a search; otherwise 0. */
   #taint = new Int32Array(0);
   #links = new Int32Array(0);
-  /** By replica count: the eligible, untainted nodes that have it or had it in this search. */
+  /**
+   * Indexed by replica count (a "level"): how many eligible, untainted nodes run that many tasks of
+   * the service, or did earlier in this search.
+   */
   #levels = new Int32Array(16);
-  /** An exclusive upper bound on the levels in use. */
+  /** An exclusive upper bound on the indices of `#levels` that are in use. */
   #levelsEnd = 0;
-  /** The node count of the last level found. */
+  /** How many nodes have the replica count that `nextLevel` last returned. */
   #levelNodes = 0;
   /** Estimates of the eligible nodes and the tasks left to place. */
   #eligible = 0;
   #left = 0;
-  /** Each node is marked at most once. */
+  /** The marked nodes: those that have a task of the service or are tainted. No duplicates. */
   #marked = new Int32Array(0);
   #markedCount = 0;
-  /** How many of them had tasks of the service when the search began. */
+  /** How many of the marked nodes had tasks of the service when the search began. */
   #before = 0;
   #hasTaint = false;
 
@@ -64,12 +73,18 @@ export class Choice {
     return this.#profile;
   }
 
-  /** The next-node links for the leaves' lists. */
+  /**
+   * The next-node pointers, indexed by node, that all leaves share for their linked lists of nodes.
+   */
   get links(): Int32Array {
     return this.#links;
   }
 
-  /** @param of the number of eligible nodes, and of tasks to place */
+  /**
+   * Starts a search for a service's tasks.
+   *
+   * @param of how many nodes are eligible, and how many tasks are to be placed
+   */
   begin(
     service: number,
     profile: CompiledProfile,
@@ -104,12 +119,12 @@ export class Choice {
     this.#profile = undefined;
   }
 
-  /** The nodes on which the service has, or got, a task, and those that are tainted. */
+  /** The nodes that have a task of the service, including those just placed, or are tainted. */
   get marked(): Int32Array {
     return this.#marked;
   }
 
-  /** How many nodes are marked. */
+  /** How many entries of `marked` are in use. */
   get markedCount(): number {
     return this.#markedCount;
   }
@@ -124,7 +139,10 @@ export class Choice {
     this.#hasTaint = true;
   }
 
-  /** Ranks the node after all with a lower avoidance. Call it after `setTaint`, once per node. */
+  /**
+   * Ranks the node after all nodes with a lower `avoidance`, a penalty for failing to start the
+   * slot's earlier tasks. Call it after `setTaint`, once per node.
+   */
   avoid(node: number, avoidance: number): void {
     if (this.taint(node) === 0) this.setTaint(node, avoidance << FAILURE_BITS);
     else this.#taint[node]! += avoidance << FAILURE_BITS;
@@ -134,7 +152,7 @@ export class Choice {
     return this.taint(node) >> FAILURE_BITS;
   }
 
-  /** Counts one more task of the service on the node. @returns the tally's entry */
+  /** Counts one more task of the service on the node. @returns the index of its tally entry */
   gain(node: number): number {
     const counted = this.#counted;
     const replicas = counted[2 * node]!;
@@ -160,15 +178,15 @@ export class Choice {
   }
 
   /**
-   * Counts the levels as of the search's start. Call it once, while only nodes without replicas or
-   * taint have been chosen.
+   * Counts how many nodes had each replica count when the search began. Call it once, before any
+   * node that has replicas or is tainted has been chosen.
    *
    * @returns how many eligible, untainted nodes have replicas
    */
   countLevels(filing: Pick<Filing, 'isEligible'>): number {
     const marked = this.#marked;
     let counted = 0;
-    // Most nodes have the same level, so count them in runs.
+    // Most nodes have the same replica count, so add up runs of equal counts.
     let level = 0;
     let inRow = 0;
     for (let i = 0; i < this.#before; i++) {
@@ -187,7 +205,10 @@ export class Choice {
     return counted;
   }
 
-  /** Adds nodes to a level. Their old level is finished, so it is not decremented. */
+  /**
+   * Adds to the number of nodes with this replica count. The search has finished with their
+   * previous count, so that one is not decremented.
+   */
   countLevel(replicas: number, nodes: number): void {
     if (replicas >= this.#levelsEnd) {
       this.#levelsEnd = replicas + 1;
@@ -197,8 +218,8 @@ export class Choice {
   }
 
   /**
-   * The lowest replica count, from `from` up, of an eligible, untainted node; or -1. The levels
-   * must be counted, including the nodes chosen so far.
+   * Returns the lowest replica count, at least `from`, that an eligible, untainted node has, or -1.
+   * Call `countLevels` first, and `countLevel` for the nodes chosen since.
    */
   nextLevel(from: number): number {
     for (let replicas = from; replicas < this.#levelsEnd; replicas++) {
@@ -208,14 +229,15 @@ export class Choice {
     return -1;
   }
 
-  /** The node count of the level that `nextLevel` found. */
+  /** How many nodes have the replica count that `nextLevel` last returned. */
   get levelNodes(): number {
     return this.#levelNodes;
   }
 
   /**
-   * Whether scanning the ladder for that level is cheaper than listing it. A scan costs a step per
-   * node passed until all tasks are placed; a list costs a step per node on it.
+   * Whether so many nodes have the replica count from `nextLevel` that walking the ladder is
+   * cheaper than building a list of them. A walk costs a step per node that it passes until all
+   * tasks are placed; a list costs a step per node on it.
    */
   get isDense(): boolean {
     const nodes = this.#levelNodes;
@@ -234,12 +256,12 @@ export class Choice {
     return this.replicas(node) + this.#leaving.get(this.#service, node) >= replicasMax;
   }
 
-  /** The first part of the node order: taint and replicas, lower is better. */
+  /** The primary sort key of a node: its taint, then its replica count. Lower is better. */
   grade(node: number): number {
     return this.taint(node) * REPLICAS_MAX + this.replicas(node);
   }
 
-  /** Orders nodes of equal grade; lower is better. */
+  /** The secondary sort key, for nodes of equal `grade`. Lower is better. */
   rank(node: number): number {
     return evenRank(this.nodes, node);
   }

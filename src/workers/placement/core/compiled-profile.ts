@@ -1,4 +1,7 @@
-/** A prepared profile: constraints parsed, rooms computed, requests summed by kind. */
+/**
+ * Precomputes what the scheduler needs from a profile (a task spec's filters and preferences):
+ * parsed constraints, summed resource requests and cache keys.
+ */
 import type { GenericRequest, Platform, Profile } from '../../../shared/lanes/placement.ts';
 import type { NetworkLimit } from '../../../shared/model/placement/network-limits.ts';
 import type { Plugin } from '../../../shared/model/nodes/plugins.ts';
@@ -8,7 +11,7 @@ import { architectureName } from '../../../shared/model/nodes/node-fit.ts';
 import { type Preference, preferenceOf } from '../../../shared/model/placement/preferences.ts';
 import { roomsFor, type RoomMask } from './room.ts';
 
-/** A preference that divides nodes into branches. */
+/** A spread or affinity preference, which divides the nodes into the branches of one tree level. */
 export type Level = Exclude<Preference, { readonly by: 'pack' }>;
 
 export type CompiledProfile = {
@@ -21,11 +24,14 @@ export type CompiledProfile = {
   readonly outlastsDrain?: true;
   readonly networkLimits?: readonly NetworkLimit[];
   readonly host?: HostNeeds | undefined;
-  /** Its preferences, outermost first. */
+  /** The spread and affinity preferences, outermost first. */
   readonly levels: readonly Level[];
-  /** Whether its tasks are packed together within those preferences. */
+  /** Whether tasks are packed onto few nodes (`pack`) within the chosen branch. */
   readonly isPacked: boolean;
-  /** Whether a service's first task ranks branches and nodes only by their load. */
+  /**
+   * Whether it has no `pack` or affinity preference, so that only the nodes' load decides where a
+   * service's first task goes.
+   */
   readonly isEven: boolean;
   readonly prefersNothing: boolean;
   readonly nanoCpus: number;
@@ -33,20 +39,20 @@ export type CompiledProfile = {
   readonly generic: readonly GenericRequest[];
   readonly rooms: RoomMask;
   readonly hostPorts: readonly number[];
-  /** Whether it needs generic resources or host ports. */
+  /** Whether a task needs generic resources or host ports. */
   readonly takesMore: boolean;
-  /** Infinity for no limit. */
+  /** The maximum replicas per node; Infinity for no limit. */
   readonly replicasMax: number;
-  /** Equal for profiles that find the same nodes eligible and prefer the same. */
+  /** The pool's cache key: equal for profiles with the same node filters and preferences. */
   readonly poolKey: string;
-  /** Equal for profiles that also request the same resources and host ports. */
+  /** The narrow pool's cache key: like `poolKey`, plus the reserved resources and host ports. */
   readonly narrowKey: string;
-  /** The same keys without the preferences. */
+  /** `poolKey` and `narrowKey` without the preferences. */
   readonly flatKey: string;
   readonly flatNarrowKey: string;
-  /** How often a walk reached a node without enough room; updated by the walks. */
+  /** How often searches for this profile have visited a node with too few free resources. */
   wasted: number;
-  /** Journal position at which no node could take a task of any service, -1 before. */
+  /** The journal position at which no node could take a task with this profile; initially -1. */
   exhaustedAt: number;
 };
 

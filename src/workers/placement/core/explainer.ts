@@ -1,7 +1,8 @@
 /**
- * Explains why tasks are waiting: once, and again when the reason changes. A shape's counts require
- * a scan of all nodes, so they are recomputed at most once a second per shape, and for a bounded
- * number of nodes per turn. Shapes that must have the same reason share it.
+ * Explains why tasks are pending: once, and again when the reason changes. Counting the nodes that
+ * each filter rejects needs a scan of all nodes, so it is done at most once a second per shape (a
+ * service at one spec version), and for a bounded number of nodes per turn. Shapes that must have
+ * the same reason share it.
  */
 import type { Explanation } from '../../../shared/lanes/placement.ts';
 import { Int32List } from '../../../shared/kit/columns.ts';
@@ -18,9 +19,11 @@ const NODES_PER_TURN_MAX = 2_000_000;
 
 export type Explained = {
   readonly explanations: readonly Explanation[];
-  /** Whether the turn's work limit was reached. */
+  /**
+   * Whether the work limit of one scheduling pass was reached, so that explanations are left to do.
+   */
   readonly hasMore: boolean;
-  /** When a text that may have changed is due, or undefined. */
+  /** When a possibly outdated explanation may be recomputed; undefined if there is none. */
   readonly wakeAtMs: number | undefined;
 };
 
@@ -30,12 +33,14 @@ type Reason = { readonly text: string };
 /** The explanation reported for a shape's waiting tasks. */
 type Reported = {
   reason: Reason;
-  /** The text's version, which tasks that have it carry too. 0 before the first text. */
+  /**
+   * The text's version, 0 before the first text. Each task stores the version last reported for it.
+   */
   id: number;
-  /** When the text was last computed, and from which version of the nodes. */
+  /** When the text was last computed, and from which version of the node table. */
   atMs: number;
   version: number;
-  /** Whether some waiting task lacks the current text. */
+  /** Whether the current text has yet to be reported for some waiting task. */
   isDue: boolean;
 };
 
@@ -49,9 +54,12 @@ export class Explainer {
   readonly #tasks: TaskTable;
   readonly #shapes: Shapes;
   readonly #search: Search;
-  /** By shape. */
+  /** The last explanation of each shape, keyed by shape number. */
   readonly #reported = new Map<number, Reported>();
-  /** Cached reasons that do not depend on the service, and their version of the nodes. */
+  /**
+   * Cached reasons that depend only on the profile. They are valid while the node table's version
+   * equals `#sharedVersion`.
+   */
   #shared = new Map<CompiledProfile, Reason>();
   #sharedVersion = -1;
 
@@ -82,7 +90,7 @@ export class Explainer {
     this.#reported.delete(shape);
   }
 
-  /** Explains what is due for the given shapes, which wait because no node can take their tasks. */
+  /** Returns the new or changed explanations for these shapes, whose tasks fit no node. */
   explain(shapes: Int32List, nowMs: number): Explained {
     if (shapes.length === 0) return NOTHING_DUE;
     const batch = new ExplanationBatch();
@@ -122,7 +130,7 @@ export class Explainer {
     return reported;
   }
 
-  /** @returns how many nodes were examined */
+  /** Recomputes why the shape's tasks fit no node. @returns how many nodes were examined */
   #renew(shape: number, reported: Reported, nowMs: number): number {
     const { reason, examined } = this.#reason(shape);
     reported.atMs = nowMs;
@@ -173,7 +181,10 @@ export class Explainer {
   }
 }
 
-/** One turn's explanations. Consecutive tasks with the same reason are grouped. */
+/**
+ * Collects the explanations of one scheduling pass, grouping consecutive tasks with the same
+ * reason.
+ */
 class ExplanationBatch {
   readonly #reported: Explanation[] = [];
   readonly #tasks = new Int32List();

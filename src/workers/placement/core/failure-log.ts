@@ -1,15 +1,16 @@
 /**
- * Failures of a shape's tasks on a node, for the taint rule: a node with five or more in the last
- * five minutes is chosen only when no node with fewer is left. Time is the caller's.
+ * Records task failures per node and shape (a service at one spec version). A node with five or
+ * more in the last five minutes is *tainted*: it is chosen only when no node with fewer is left.
+ * The caller supplies the time.
  */
 
 const WINDOW_MS = 5 * 60_000;
-/** A node with this many failures is tainted for a shape. */
+/** A node with this many recent failures of a service version is tainted: it is chosen last. */
 const TAINT_FAILURES = 5;
 /** Failures remembered per shape and node: enough to compare tainted nodes. */
 const KEPT_MAX = 100;
 
-/** A node, and its failures for a shape. */
+/** A node, and its number of recent task failures. */
 type TaintedNode = readonly [node: number, failures: number];
 
 const NO_NODES: readonly TaintedNode[] = [];
@@ -31,7 +32,10 @@ export class FailureLog {
     return this.#times.size > 0 && this.#times.has(shape);
   }
 
-  /** The nodes that are tainted for the shape now, with their failures; old ones are forgotten. */
+  /**
+   * Returns the nodes that are tainted for the shape, with their failure counts. Drops failures
+   * older than the window.
+   */
   tainted(shape: number, nowMs: number): readonly TaintedNode[] {
     const ofShape = this.#times.get(shape);
     if (ofShape === undefined) return NO_NODES;

@@ -1,6 +1,6 @@
 /**
- * The filters that decide whether a node can run another task of a profile. They are checked in
- * order, and the first refusal counts.
+ * The filters that decide whether a node can run another task. They are checked in order, and the
+ * first that fails is reported.
  */
 import type { NetworkLimit } from '../../../shared/model/placement/network-limits.ts';
 import type { NodeFacts } from '../../../shared/lanes/placement.ts';
@@ -15,17 +15,21 @@ import type { NodeTable } from './node-table.ts';
 import { CAUSE_WORDS } from '../../../shared/model/tasks/task-cause.ts';
 import { hasFullDisk } from '../../../shared/model/nodes/disk-space.ts';
 
-/** What is left of a node, and how many active and leaving tasks of the service are on it. */
+/**
+ * The input of filters that depend on a node's other tasks: the node table with the free resources,
+ * the node, and its count of the service's active and leaving tasks.
+ */
 type Rest = { readonly nodes: NodeTable; readonly node: number; readonly replicas: number };
 
-/** What the texts of the filters need of a profile. */
+/** The fields of a profile that the filters' messages use. */
 type Explained = Pick<CompiledProfile, 'runtime' | 'networkLimits' | 'host'>;
 
 type Row<Asks extends string, Asked> = {
   readonly name: string;
   /**
-   * What the result depends on, and so when a refused task is retried: only the *node*, until it
-   * changes, or the *rest* that other tasks leave, whenever one ends.
+   * What the result depends on, and so when a rejected task is retried. `node`: only the node's
+   * attributes, so retry when they change. `rest`: the capacity that other tasks leave free, so
+   * retry when one ends.
    */
   readonly asks: Asks;
   readonly passes: (asked: Asked, profile: CompiledProfile) => boolean;
@@ -33,7 +37,7 @@ type Row<Asks extends string, Asked> = {
   readonly describe: (nodes: string, profile: Explained) => string;
 };
 
-/** The filter for one rule of networks. */
+/** Builds the filter that enforces one kind of network limit (`kind` or `encryption`). */
 const networkFilter = <Rule extends NetworkLimit['rule']>(rule: Rule) =>
   ({
     name: rule,
@@ -50,7 +54,8 @@ export const FILTERS = [
   {
     name: 'ready',
     asks: 'node',
-    // The next filter gives the more precise reason.
+    // A node whose Docker Engine is down passes here, because a later filter gives a more precise
+    // reason.
     passes: (facts, { outlastsDrain }) =>
       facts.available ||
       (outlastsDrain === true && facts.isDrained === true) ||
@@ -126,7 +131,8 @@ export const FILTERS = [
   {
     name: 'disk',
     asks: 'node',
-    // Failing next to its data is better for a task than starting without it.
+    // The node with the task's data passes even with a full disk: failing there is better than
+    // starting elsewhere without the data.
     passes: ({ plugins, subject }, { dataNode }) =>
       !hasFullDisk(plugins) || subject.id === dataNode,
     describe: (nodes) => `no disk space on ${nodes}`,
@@ -142,16 +148,16 @@ export const UNKNOWN = 0;
 const OF_NODE = FILTERS.flatMap((row, at) => (row.asks === 'node' ? [{ at, ...row }] : []));
 const OF_REST = FILTERS.flatMap((row, at) => (row.asks === 'rest' ? [{ at, ...row }] : []));
 
-/** The first filter about the node alone that refuses, or `PASSES`. */
+/** Returns the index of the first filter on node attributes alone that fails, or `PASSES`. */
 export function verdict(profile: CompiledProfile, facts: NodeFacts): number {
   for (const { at, passes } of OF_NODE) if (!passes(facts, profile)) return at;
   return PASSES;
 }
 
 /**
- * The first filter that refuses, or `PASSES`.
+ * Returns the index of the first filter that fails, or `PASSES`.
  *
- * @param ofNode the node's `verdict`
+ * @param ofNode the result of `verdict` for the node
  */
 export function firstRefusal(profile: CompiledProfile, ofNode: number, rest: Rest): number {
   for (const { at, passes } of OF_REST) {
@@ -188,15 +194,15 @@ function isEngineDown({ plugins }: NodeFacts): boolean {
   return plugins?.some(isOutagePlugin) ?? false;
 }
 
-/** Whether the node has the data of the profile's tasks, or they need none. */
+/** Whether the node has the volumes that the task needs. True if the task is tied to no node. */
 export function isHome({ subject }: NodeFacts, { homes }: CompiledProfile): boolean {
   return homes === undefined || homes.includes(subject.id);
 }
 
 /**
- * Joins the refusing filters' texts, by descending node count and then in filter order.
+ * Joins the failed filters' messages, by descending node count and then in filter order.
  *
- * @param counts refused nodes by filter
+ * @param counts how many nodes each filter rejected
  */
 export function explanation(counts: ArrayLike<number>, profile: Explained): string {
   return FILTERS.map(({ describe }, at) => ({ describe, count: counts[at] ?? 0 }))

@@ -1,4 +1,7 @@
-/** Many uneven branches, more than the lives of a small cluster have, against the oracle. */
+/**
+ * Compares the scheduler with the brute-force oracle on spread preferences with many uneven
+ * branches, more than the other property tests generate.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { fc } from '../../../../test/support/fast-check.ts';
@@ -16,7 +19,7 @@ const node = fc.record({
 });
 const batch = fc.record({ service: fc.nat(SERVICES - 1), count: fc.integer({ min: 1, max: 40 }) });
 
-test('[PL13] [PL14] [PL57] tasks spread over branches of any size and fullness as the oracle spreads them', () => {
+test("[PL13] [PL14] [PL57] tasks are spread over label values as the oracle spreads them, whatever the number and capacity of each value's nodes", () => {
   const spread = ['node.labels.zone', 'node.labels.rack'];
   const of = [
     profile({ preferences: spread, nanoCpus: CPU }),

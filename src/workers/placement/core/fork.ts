@@ -1,9 +1,10 @@
 /**
- * An inner level of a pool's tree, where one preference splits the nodes into branches. The next
- * task goes to the best branch (`branchRank`) that can take it; ties go to the one with the better
- * node.
+ * An inner vertex of a pool's decision tree, where one placement preference splits the nodes into
+ * branches. The next task goes to the best branch (`branchRank`) that can take it; ties go to the
+ * branch with the better node.
  *
- * During a search the branches form a binary heap. Only its top changes, by getting a task.
+ * During a search the branches form a binary heap. Only the top branch gets a task, so only its
+ * position changes.
  */
 import { valueAt } from '../../../shared/kit/columns.ts';
 import type { Choice } from './choice.ts';
@@ -14,24 +15,27 @@ import type { PackedLeaf } from './packed-leaf.ts';
 
 export type Branch = Leaf | PackedLeaf | Fork;
 
-/** Exceeds every `branchRank`. */
+/** The weight of an avoided node. It exceeds every `branchRank`, so avoidance is compared first. */
 const AVOIDANCE_RANK = 2 ** 28;
 
 export class Fork {
   readonly parent: Fork | undefined;
   readonly branches = new Map<string, Branch>();
   count = 0;
-  /** The grade and rank of the best node. */
+  /** The sort keys of the best node below this fork: `grade` first, then `rank`. */
   grade = 0;
   rank = 0;
   readonly #by: Level['by'];
-  /** Parallel arrays: each branch, its value, and its branch rank, grade and rank. */
+  /**
+   * Parallel arrays with one element per branch: the branch, its label value, its `branchRank`, and
+   * its best node's grade and rank.
+   */
   #open: Branch[] = [];
   #values: string[] = [];
   #places = new Int32Array(0);
   #grades = new Float64Array(0);
   #ranks = new Float64Array(0);
-  /** Indices of the branches that can take a task. */
+  /** A binary heap of the indices of the branches that can take a task. */
   #heap = new Int32Array(0);
   #size = 0;
   #choice: Choice | undefined;
@@ -49,7 +53,7 @@ export class Fork {
     for (const branch of this.branches.values()) branch.begin(choice);
   }
 
-  /** Puts the branches in order, once the marked nodes are all added and counted. */
+  /** Builds the heap of branches. Call it after the service's existing tasks were counted. */
   ready(): void {
     const branches = this.#sized();
     for (let index = 0; index < branches.length; index++) {
@@ -65,7 +69,7 @@ export class Fork {
     const best = this.#size === 0 ? undefined : this.#open[valueAt(this.#heap, 0)];
     if (best === undefined) return -1;
     const node = best.peek();
-    // Nothing is compared with the root.
+    // The root has no siblings, so it needs no rank.
     if (this.parent === undefined) return node;
     this.grade = best.grade;
     this.rank = best.rank;
@@ -94,7 +98,7 @@ export class Fork {
     return this.#open;
   }
 
-  /** Records a branch's ranks; false if it can take no task. */
+  /** Stores a branch's current sort keys. Returns false if the branch can take no task. */
   #check(index: number): boolean {
     const branch = this.#open[index];
     const node = branch?.peek() ?? -1;
@@ -123,7 +127,7 @@ export class Fork {
     heap[at] = moving;
   }
 
-  /** Whether a branch ranks before another; both must have been checked. */
+  /** Whether a branch ranks before another. `#check` must have stored the sort keys of both. */
   #isBefore(index: number, other: number): boolean {
     const place = valueAt(this.#places, index) - valueAt(this.#places, other);
     if (place !== 0) return place < 0;

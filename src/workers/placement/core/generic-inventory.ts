@@ -1,7 +1,7 @@
 /**
- * The generic resources of one node: what it offers of each kind, and which part of that is held.
- * A kind is a set of names or a number. The names given to a task are the first free ones in the
- * order in which the node lists them.
+ * Tracks one node's generic resources: how much it offers of each kind, and how much tasks hold. A
+ * kind is either a set of names or a count. A task gets the first free names, in the order in which
+ * the node lists them.
  */
 import assert from 'node:assert/strict';
 import type {
@@ -17,7 +17,7 @@ export class GenericInventory {
   readonly #heldNames = new Map<string, Map<string, number>>();
   readonly #heldCounts = new Map<string, number>();
 
-  /** Replaces what the node offers; what is held stays held. */
+  /** Replaces the resources that the node offers. Tasks keep their existing claims. */
   offer(offers: readonly GenericOffer[]): void {
     this.#names.clear();
     this.#counts.clear();
@@ -34,7 +34,7 @@ export class GenericInventory {
     return (this.#counts.get(kind) ?? 0) - (this.#heldCounts.get(kind) ?? 0);
   }
 
-  /** Takes what is asked for, which must be free. */
+  /** Claims the requested resources, which must be free, and returns the claims. */
   claim(requests: readonly GenericRequest[]): GenericClaim[] {
     const claims = requests.map(({ kind, count }): GenericClaim => {
       assert.ok(this.free(kind) >= count, `more ${kind} is claimed than is free`);
@@ -46,7 +46,7 @@ export class GenericInventory {
     return claims;
   }
 
-  /** Notes what a task holds, whether or not the node (still) offers it. */
+  /** Records a task's existing claims, even for resources that the node no longer offers. */
   hold(claims: readonly GenericClaim[]): void {
     this.#change(claims, 1);
   }

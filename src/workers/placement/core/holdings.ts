@@ -14,9 +14,9 @@ export class Holdings {
   readonly #shapes: Shapes;
   readonly #tally: Tally;
   readonly #leaving: Tally;
-  /** The entry in `#leaving` of each leaving task. */
+  /** For each leaving task (one that is being replaced), the index of its entry in `#leaving`. */
   readonly #leavingEntries = new Map<number, number>();
-  /** Generic resources by task, for those that have any. */
+  /** The generic resource claims of each task that has any. */
   readonly #claims = new Map<number, readonly GenericClaim[]>();
 
   constructor(state: {
@@ -57,7 +57,10 @@ export class Holdings {
     if (claims.length > 0) this.#claims.set(task, claims);
   }
 
-  /** The task is being replaced, and counts only against a replica limit. */
+  /**
+   * Marks a task as being replaced: it no longer counts in the spread, but still counts against max
+   * replicas per node.
+   */
   beginLeaving(task: number): void {
     if (!this.#tasks.isActive(task)) return;
     this.deactivate(task);
@@ -65,7 +68,7 @@ export class Holdings {
     this.#leavingEntries.set(task, this.#leaving.count(service, this.#tasks.node(task)));
   }
 
-  /** A leaving task is active again. */
+  /** Undoes `beginLeaving`: the task counts as active again. */
   stay(task: number): void {
     if (!this.#leavingEntries.has(task)) return;
     this.#endLeaving(task);
@@ -83,7 +86,9 @@ export class Holdings {
     this.#nodes.touch(this.#tasks.node(task));
   }
 
-  /** The task is no longer meant to run. */
+  /**
+   * Stops counting a task that is no longer meant to run. It keeps its resources until `release`.
+   */
   deactivate(task: number): void {
     if (this.#leavingEntries.size > 0) this.#endLeaving(task);
     if (!this.#tasks.isActive(task)) return;

@@ -22,7 +22,9 @@ function compiled(keys: string) {
   return compileProfile(profile(host && { host }));
 }
 
-/** Why a node with these plugins does not fit a Compose service with these keys. */
+/**
+ * Returns why a node with these plugins cannot run a Compose service with these keys, or `fits`.
+ */
 function reason(keys: string, plugins: readonly Plugin[]): string {
   const needs = compiled(keys);
   const at = verdict(needs, nodeFacts({ plugins }));
@@ -38,7 +40,7 @@ const offer = (parts: Partial<HostOffer> = {}): readonly Plugin[] =>
     ...parts,
   });
 
-test('[PL80] host access needs a node that implements it; added capabilities do not', () => {
+test('[PL80] host access needs a node that supports it, but added capabilities work on any node', () => {
   for (const keys of ['privileged: true', 'ipc: private', 'network_mode: none', 'cpuset: "0"']) {
     assert.match(reason(keys, []), /^host access needs a current Skein worker/);
     assert.equal(reason(keys, offer()), 'fits');
@@ -46,7 +48,7 @@ test('[PL80] host access needs a node that implements it; added capabilities do 
   assert.equal(reason('cap_add: [SYS_ADMIN]', []), 'fits');
 });
 
-test('[PL80] devices and CPUs must exist', () => {
+test('[PL80] a node must have the devices and the cpuset that a task requests', () => {
   assert.equal(reason('devices: [/dev/dri/, "/dev/net/tun:/x:r"]', offer()), 'fits');
   assert.equal(reason('devices: [/dev/sdb]', offer()), 'device /dev/sdb missing on 1 node');
   assert.match(reason('devices: [/dev/sdb, /dev/dri]', offer()), /^one of the devices .* missing/);
@@ -60,7 +62,7 @@ test('[PL80] devices and CPUs must exist', () => {
   assert.notEqual(compiled('devices: [/dev/a]').poolKey, compiled('devices: [/dev/b]').poolKey);
 });
 
-test('[PL80] GPUs must exist, with the driver that is asked for', () => {
+test('[PL80] a node must have the requested GPUs and GPU driver', () => {
   const drivers = new Map([
     ['nvidia', ['0', '1', 'GPU-a', 'GPU-b']],
     ['cdi', ['a.com/b=c']],
@@ -83,7 +85,7 @@ test('[PL80] GPUs must exist, with the driver that is asked for', () => {
   assert.notEqual(reason('gpus: all', offer({ drivers: new Map([['nvidia', []]]) })), 'fits');
 });
 
-test('[PL81] a node that refuses privileged tasks or devices gets none, in any spelling', () => {
+test('[PL81] a node that refuses privileged tasks or devices gets none, whichever Compose key requests them', () => {
   const noPrivileged = [...offer(), refusalPlugin('privileged')];
   const noDevices = [...offer(), refusalPlugin('devices')];
   for (const keys of [
@@ -106,7 +108,7 @@ test('[PL81] a node that refuses privileged tasks or devices gets none, in any s
   assert.equal(reason(ordinary, [...noPrivileged, ...noDevices]), 'fits');
 });
 
-test('[IMG9] a stored image needs a node that can fetch it', () => {
+test('[IMG9] an image stored in the cluster needs a node that can fetch it from there', () => {
   const image = `127.0.0.1:7949/web@sha256:${'0'.repeat(64)}`;
   const { task } = one(readCompose([`services: { a: { image: "${image}" } }`], withFiles({})));
   const needs = compileProfile(profile({ host: hostNeedsOf(task) ?? assert.fail() }));

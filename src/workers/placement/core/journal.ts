@@ -1,13 +1,17 @@
 /**
- * An ordered log of nodes that gained room or whose facts changed, for invalidating caches. Nodes
- * that only got fuller are not logged; readers notice that when they visit them.
+ * An ordered log of the nodes that gained free resources or whose attributes changed, for
+ * invalidating caches. Nodes that only got fuller are not logged; readers notice that when they
+ * visit them.
  *
  * A position counts entries since the start. A reader remembers its position, and must rescan all
- * nodes if that has been trimmed.
+ * nodes if the entries there have been dropped.
  */
 import { grownFloat64, grownInt32 } from '../../../shared/kit/columns.ts';
 
-/** Retention: a minimum, and entries per node. Beyond that, the older half is dropped. */
+/**
+ * The journal keeps `KEPT_PER_NODE` entries per node, and at least `KEPT_MIN`. Beyond that, it
+ * drops the older half.
+ */
 const KEPT_MIN = 1_024;
 const KEPT_PER_NODE = 2;
 
@@ -43,7 +47,7 @@ export class Journal {
     this.#latest[node] = this.head;
   }
 
-  /** Whether the node was touched after the position. */
+  /** Whether a change of the node was logged after the position. */
   touchedSince(position: number, node: number): boolean {
     return (this.#latest[node] ?? 0) > position;
   }
@@ -58,7 +62,7 @@ export class Journal {
     return this.head - position;
   }
 
-  /** The node touched at a position, or -1 when the node was touched again later. */
+  /** The node logged at a position, or -1 if that node has a later entry. */
   nodeAt(position: number): number {
     const node = this.#entries[position - this.#base] ?? -1;
     return this.#latest[node] === position + 1 ? node : -1;

@@ -1,4 +1,4 @@
-/** The ladder against a sorted list, with nodes that are filed again during the walk. */
+/** Compares the ladder with a sorted list, including nodes that are moved during an iteration. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { fc } from '../../../../test/support/fast-check.ts';
@@ -29,7 +29,7 @@ function walk(ladder: Ladder, at: (node: number) => void = () => undefined): num
 
 const position = fc.record({ tasks: fc.nat(5), room: fc.nat(63) });
 
-test('[PL51] a walk gives the nodes in the node order, whatever was filed and unfiled', () => {
+test('[PL51] iteration yields nodes in rank order after any sequence of insertions and removals', () => {
   const moves = fc.array(fc.tuple(fc.nat(40), fc.option(position, { nil: undefined })));
   fc.assert(
     fc.property(moves, (steps) => {
@@ -49,7 +49,7 @@ test('[PL51] a walk gives the nodes in the node order, whatever was filed and un
   );
 });
 
-test('[PL51] a node that is filed behind the walk is met again there', () => {
+test('[PL51] a node that moves to a later position during iteration is visited again there', () => {
   fc.assert(
     fc.property(fc.array(position, { maxLength: 40 }), (positions) => {
       const ladder = new Ladder();
@@ -71,7 +71,7 @@ test('[PL51] a node that is filed behind the walk is met again there', () => {
   );
 });
 
-test('[PL51] rooms that are ruled out are passed over', () => {
+test('[PL51] iteration skips the free-resource buckets that the mask excludes', () => {
   const ladder = new Ladder();
   [3, 40, 63].forEach((room, node) => ladder.file(node, 0, room));
   const place = newCursor();

@@ -1,37 +1,39 @@
 /**
- * Nodes filed by (active tasks, room): rungs by number of tasks, in each a set of nodes per room.
- * Walking it gives the node order of a service that has no task anywhere: fewest tasks first, then
- * the roomiest, then the lowest number.
+ * A *ladder* keeps nodes sorted by load. It has one *rung* per number of active tasks, and each
+ * rung has a set of nodes per *room* (a bucket of free resources, see `room.ts`). A *walk* iterates
+ * in the order for a service that has no task yet: fewest tasks first, then most free resources,
+ * then lowest node number.
  */
 import { NumberSet, type SparePages } from './number-set.ts';
 import { highestRoom, type RoomMask, ROOMS } from './room.ts';
 
 /**
- * A walk's position: the rung, its room, and the lowest node number not yet seen there. `set` is
- * that room's set once the walk has taken a node from it, and otherwise undefined or empty.
+ * The position of an iteration over a ladder: the rung (task count), the room (free-resource
+ * bucket), and the lowest node number not yet visited there. `set` caches that bucket's nodes once
+ * one was returned, and is otherwise undefined or empty.
  */
 export type Cursor = { rung: number; room: number; from: number; set: NumberSet | undefined };
 
 /** A ladder, and the number of nodes in it. */
 export type Filed = { readonly ladder: Ladder; filed: number };
 
-/** Tracks which ladder each node is in. */
+/** The pool's bookkeeping of which ladder holds each node, as a leaf uses it. */
 export type Filing = {
   /** Whether the node is in a ladder. */
   readonly isEligible: (node: number) => boolean;
   /** Called when a node has too few free resources for the tasks of the search. */
   readonly refuse: (node: number, leaf: Filed) => void;
-  /** Files a node again if its position is out of date; true if it moved. */
+  /** Moves a node to its current position in the ladder, if its load changed. True if it moved. */
   readonly refile: (node: number, leaf: Filed) => boolean;
 };
 
-/** A cursor for a walk that has not started. */
+/** Creates a cursor for an iteration that has not started. */
 export function newCursor(): Cursor {
   return { rung: 0, room: 0, from: 0, set: undefined };
 }
 
 class Rung {
-  /** Bits of the rooms that hold a node. */
+  /** A 64-bit mask, in two words, of the free-resource buckets that contain a node. */
   low = 0;
   high = 0;
   readonly rooms: (NumberSet | undefined)[] = [];
@@ -46,7 +48,7 @@ class Rung {
 export class Ladder {
   readonly #rungs: (Rung | undefined)[] = [];
   readonly #spare: SparePages = [];
-  /** No rung below this one holds a node. */
+  /** A lower bound on the task count of the nodes in the ladder, where iteration starts. */
   #lowest = 0;
 
   file(node: number, tasks: number, room: number): void {
@@ -72,7 +74,7 @@ export class Ladder {
     if (rung.low === 0 && rung.high === 0) this.#rungs[tasks] = undefined;
   }
 
-  /** Puts a walk at the beginning. */
+  /** Moves the cursor to the start of the ladder. */
   start(place: Cursor): void {
     while (this.#lowest < this.#rungs.length && this.#rungs[this.#lowest] === undefined) {
       this.#lowest++;
@@ -81,11 +83,12 @@ export class Ladder {
   }
 
   /**
-   * The next node of a walk, in one of the given rooms, which are the same for all steps; or -1 at the
-   * end. Between two steps nodes may be unfiled anywhere, and filed anywhere behind the place.
+   * Returns the next node whose free-resource bucket is in `within`, or -1 at the end. Pass the
+   * same mask for the whole iteration. Between calls, nodes may be removed anywhere, and inserted
+   * at positions that the cursor has not reached.
    */
   next(place: Cursor, within: RoomMask): number {
-    // Usually it is in the same set as the previous one.
+    // The next node is usually in the same set as the previous one.
     const node = place.set?.next(place.from) ?? -1;
     if (node < 0) return this.#nextElsewhere(place, within);
     place.from = node + 1;

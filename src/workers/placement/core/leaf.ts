@@ -1,23 +1,26 @@
 /**
- * A leaf of a pool: the nodes that are equal in all preferences, in node order.
+ * A leaf of a pool's decision tree: the nodes that are equal in all placement preferences.
  *
- * A search proceeds by level: first the nodes without a task of the service, then those with one,
- * and so on. Placing a task moves a node to a later level. A level is walked *along the ladder*,
- * which has all nodes in order, skipping other levels; that suits a level with most nodes, or when
- * few are needed. Otherwise it is walked *along a list* of its nodes, sorted on demand. A search
- * thus costs about one step per task, regardless of the number of tasks and nodes.
+ * A search proceeds by *level*: first the nodes without a task of the service, then those with one,
+ * and so on. Placing a task moves a node to a later level. There are two ways to visit a level's
+ * nodes in rank order. One is to walk the ladder, which has all nodes in order, and skip those of
+ * other levels; that suits a level that has most nodes, or when few are needed. The other is to
+ * build a list of the level's nodes and sort it. A search thus costs about one step per task,
+ * regardless of the number of tasks and nodes.
  */
 import { grownFloat64, grownInt32, Int32List, valueAt } from '../../../shared/kit/columns.ts';
 import type { Choice } from './choice.ts';
 import { type Filing, Ladder, newCursor } from './ladder.ts';
 import { nodeOfRank } from './order.ts';
 
-/** What a leaf and its forks count: active tasks of the service on the nodes below. */
+/** A leaf or fork, with the number of the service's active tasks on the nodes below it. */
 export type Counted = { count: number; readonly parent: Counted | undefined };
 
 const NOBODY = -1;
 
-/** This many nodes can be counted in the time that a walk takes to skip one. */
+/**
+ * Skipping one node in a ladder walk takes about as long as counting this many with `countLevels`.
+ */
 const COUNTED_WHILE_PASSING = 8;
 
 export class Leaf {
@@ -28,34 +31,46 @@ export class Leaf {
   /** The number of nodes in the ladder, maintained by `Filing`. */
   filed = 0;
   count = 0;
-  /** The grade and rank of the last peeked node. */
+  /** The sort keys of the node that `peek` last returned: `grade` first, then `rank`. */
   grade = 0;
   rank = 0;
   readonly #filing: Filing;
   #choice: Choice | undefined;
   readonly #place = newCursor();
-  /** The replica count of the level being walked. */
+  /** The current level: the search is visiting the nodes with this many tasks of the service. */
   #level = 0;
   #isOnLadder = false;
-  /** The level's nodes that the ladder walk has yet to reach; an upper bound until counted. */
+  /**
+   * How many nodes of the current level the ladder walk has yet to reach. It is only an upper bound
+   * until `#isCounted` is set.
+   */
   #unseen = 0;
   #isCounted = false;
-  /** How many nodes of the level were given a task. */
+  /** How many nodes with the current replica count were given a task. */
   #given = 0;
-  /** How many nodes of other levels the walk has skipped. */
+  /** How many nodes the ladder walk has skipped because they have another replica count. */
   #passed = 0;
-  /** Whether nodes of later levels are on the lists; else they are found along the ladder. */
+  /**
+   * Whether nodes with higher replica counts are kept in `#lists`. If not, the ladder is walked
+   * again to find them.
+   */
   #isListing = false;
   readonly #lists = new NodeLists();
-  /** The list being walked: its sorted nodes, their ranks, its length and the position. */
+  /**
+   * The sorted list that the search is iterating over: its nodes, their ranks, its length and the
+   * current index.
+   */
   #nodes = new Int32Array(0);
   #ranks = new Float64Array(0);
   #listed = 0;
   #walked = 0;
-  /** Tainted nodes, which come after all others, fewest failures first. */
+  /** The nodes with many recent failures (tainted). They are tried last, fewest failures first. */
   readonly #tainted = new Int32List();
   #candidate = NOBODY;
-  /** The node that got the last task, until it is put on its list. */
+  /**
+   * The node that got the last task, until the next `peek` adds it to the list for its new replica
+   * count.
+   */
   #placed = NOBODY;
 
   constructor(filing: Filing, parent: Counted | undefined, index: number) {
@@ -64,7 +79,10 @@ export class Leaf {
     this.index = index;
   }
 
-  /** Starts a search here, with no marked node yet. */
+  /**
+   * Resets this leaf for a new search. `addMarked` then adds the nodes that have tasks of the
+   * service.
+   */
   begin(choice: Choice): void {
     this.#choice = choice;
     this.count = 0;
@@ -75,7 +93,8 @@ export class Leaf {
     this.#isCounted = this.parent !== undefined;
     this.#passed = 0;
     this.#given = 0;
-    // Levels are counted per pool, so a leaf that is only part of one keeps its own lists.
+    // Nodes per replica count are counted for the whole pool, which is of no use to a leaf that is
+    // only part of it. Such a leaf always uses lists.
     this.#isListing = this.parent !== undefined;
     this.#lists.clear();
     this.#listed = 0;
@@ -86,8 +105,9 @@ export class Leaf {
   }
 
   /**
-   * Adds an eligible node that has a task of the service or is tainted. Without taints, this is
-   * skipped for a pool's only leaf, whose walk usually ends before the count matters.
+   * Registers an eligible node that has a task of the service or is tainted. If no node is tainted,
+   * the search does not call this for a pool's only leaf, whose walk usually ends before the count
+   * matters.
    */
   addMarked(node: number, choice: Choice): void {
     this.#unseen--;
@@ -110,7 +130,7 @@ export class Leaf {
     } while (node === NOBODY && this.#nextLevel(choice));
     this.#candidate = node;
     if (node === NOBODY) return node;
-    // Only forks compare branches.
+    // Only a parent fork reads `grade` and `rank`, so the root need not set them.
     if (this.parent === undefined) return node;
     this.grade = choice.grade(node);
     this.rank = choice.rank(node);
@@ -147,13 +167,18 @@ export class Leaf {
     return NOBODY;
   }
 
-  /** Called when the walk skips a node of another level. */
+  /**
+   * Records that the ladder walk skipped a node, and counts the levels once that is cheaper than
+   * skipping more.
+   */
   #pass(choice: Choice): void {
     this.#passed++;
     if (this.#passed * COUNTED_WHILE_PASSING > choice.markedCount) this.#count(choice);
   }
 
-  /** Finds out how many nodes of the first level there are. */
+  /**
+   * Counts the nodes per replica count, which gives the exact number without a task of the service.
+   */
   #count(choice: Choice): void {
     if (this.#isCounted) return;
     this.#isCounted = true;
@@ -170,7 +195,7 @@ export class Leaf {
     return NOBODY;
   }
 
-  /** Goes to the next level that has nodes; false if there is none. */
+  /** Advances to the next replica count that some node has. Returns false if there is none. */
   #nextLevel(choice: Choice): boolean {
     if (!this.#isListing) {
       this.#count(choice);
@@ -189,11 +214,11 @@ export class Leaf {
     return this.#nextList(choice, this.#level + 1) || this.#nextTainted(choice);
   }
 
-  /** Switches to lists for the remaining levels. */
+  /** Stops walking the ladder, and puts the remaining nodes on lists by replica count. */
   #makeLists(choice: Choice): void {
     this.#isListing = true;
     const { marked, links } = choice;
-    // The service's oldest node is last, so going backwards gives mostly sorted lists.
+    // `marked` has the newest node first, so iterating backwards gives mostly sorted lists.
     for (let i = choice.markedCount - 1; i >= 0; i--) {
       const node = valueAt(marked, i);
       if (choice.taint(node) > 0 || !this.#filing.isEligible(node)) continue;
@@ -201,7 +226,10 @@ export class Leaf {
     }
   }
 
-  /** Sorts the next list that is not below a level; false if there is none. */
+  /**
+   * Sorts and starts the first list with a replica count of at least `from`; false if there is
+   * none.
+   */
   #nextList(choice: Choice, from: number): boolean {
     const level = this.#lists.next(from);
     if (level < 0) return false;
@@ -235,7 +263,7 @@ export class Leaf {
     this.#nodes = grownInt32(this.#nodes, length);
   }
 
-  /** Goes to the tainted nodes with the fewest failures; false if no tainted node is left. */
+  /** Advances to the tainted nodes with the fewest failures; false if no tainted node is left. */
   #nextTainted(choice: Choice): boolean {
     if (this.#tainted.length === 0) return false;
     const tainted = [...this.#tainted.copy()];
@@ -251,7 +279,9 @@ export class Leaf {
   }
 }
 
-/** Lists of nodes by number of replicas, each in the order of adding; a node is on one at most. */
+/**
+ * One linked list of nodes per replica count, in insertion order. A node is on at most one list.
+ */
 class NodeLists {
   /** The first and last node of each list, plus one; 0 for none. */
   #ends = new Int32Array(16);
@@ -275,7 +305,7 @@ class NodeLists {
     if (replicas >= this.#size) this.#size = replicas + 1;
   }
 
-  /** The least number of replicas with a list that is not below `from`, or -1. */
+  /** The lowest replica count, at least `from`, whose list is not empty; or -1. */
   next(from: number): number {
     for (let replicas = from; replicas < this.#size; replicas++) {
       if (this.#ends[2 * replicas] !== 0) return replicas;
@@ -283,7 +313,10 @@ class NodeLists {
     return NOBODY;
   }
 
-  /** Empties a list. @returns its first node; the links lead to the others */
+  /**
+   * Detaches the list for a replica count. @returns its first node, from which `links` leads to the
+   * rest
+   */
   take(replicas: number): number {
     const first = valueAt(this.#ends, 2 * replicas) - 1;
     this.#ends[2 * replicas] = 0;

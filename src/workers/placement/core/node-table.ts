@@ -1,7 +1,7 @@
 /**
- * The nodes as columns: facts, free resources and active tasks. A node without facts (not yet
- * known, or removed) may still have tasks. Changes that may admit a refused task are logged in the
- * journal.
+ * Stores the nodes in parallel arrays indexed by node number: attributes (`facts`), free resources
+ * and active task counts. A node without facts (not yet known, or removed) may still have tasks.
+ * Changes that may let a rejected task fit are logged in the journal.
  */
 import assert from 'node:assert/strict';
 import { HOST_PLUGIN } from '../../../shared/model/nodes/plugins.ts';
@@ -12,7 +12,7 @@ import { bump, GenericInventory } from './generic-inventory.ts';
 import { Journal } from './journal.ts';
 import { roomOf } from './room.ts';
 
-/** Node numbers must be below this: the node order is packed into one number. */
+/** Node numbers must be below this, because a rank packs the node number into its low digits. */
 export const NODES_MAX = 1 << 22;
 
 export class NodeTable {
@@ -21,7 +21,7 @@ export class NodeTable {
   /** Incremented on every change. */
   #version = 0;
   readonly #facts: (NodeFacts | undefined)[] = [];
-  /** When each node's facts were last set, as a count of such changes. */
+  /** For each node, the value of `#factsChanges` when its attributes were last set. */
   #factsAge = new Int32Array(64);
   #factsChanges = 0;
   #freeNanoCpus = new Float64Array(64);
@@ -29,7 +29,7 @@ export class NodeTable {
   #active = new Int32Array(64);
   #room = new Uint8Array(64);
   readonly #ports = new Map<number, Map<number, number>>();
-  /** Nodes whose tasks share the ports of one host, by its name. */
+  /** The nodes on each host, keyed by host name. Their tasks compete for the same host ports. */
   readonly #hosts = new Map<string, Set<number>>();
   readonly #generic = new Map<number, GenericInventory>();
 
@@ -57,7 +57,7 @@ export class NodeTable {
     this.#facts[node] = undefined;
   }
 
-  /** Makes room in the columns for a node number. */
+  /** Grows the arrays so that they include this node number. */
   ensure(node: number): void {
     if (node < 0 || node >= NODES_MAX) assert.fail(`node number ${node} is out of range`);
     if (node < this.#size) return;
@@ -74,12 +74,14 @@ export class NodeTable {
     return this.#facts[node];
   }
 
-  /** Changes whenever the facts of the node do. */
+  /** A version number that changes whenever the node's attributes do. */
   factsAge(node: number): number {
     return this.#factsAge[node] ?? 0;
   }
 
-  /** May be below 0, when a node shrank under its tasks. */
+  /**
+   * The node's unreserved CPU. It is negative if the node's capacity fell below its reservations.
+   */
   freeNanoCpus(node: number): number {
     return this.#freeNanoCpus[node] ?? 0;
   }
@@ -108,12 +110,15 @@ export class NodeTable {
     return this.#active[node] ?? 0;
   }
 
-  /** The room step of the node, 0 to 63. */
+  /** The node's free-resource bucket, 0 to 63 (see `room.ts`). */
   room(node: number): number {
     return this.#room[node] ?? 0;
   }
 
-  /** Puts a task on the node, with claims that it has already. */
+  /**
+   * Reserves resources for a task that is already on the node, including its existing generic
+   * claims.
+   */
   hold(node: number, profile: CompiledProfile, claims: readonly GenericClaim[]): void {
     this.#reserve(node, profile);
     if (claims.length > 0) this.#inventory(node).hold(claims);
@@ -173,7 +178,7 @@ export class NodeTable {
     return (host === undefined ? undefined : this.#hosts.get(host)) ?? [node];
   }
 
-  /** Ports may have become free for the others there. */
+  /** Logs the other nodes of the same host as changed, because host ports may have become free. */
   #touchHostOf(node: number): void {
     for (const neighbour of this.#onHostOf(node)) {
       if (neighbour !== node) this.journal.touch(neighbour);

@@ -5,13 +5,15 @@
  */
 
 const PAGE_BITS = 10;
-/** Words of a page; one more word after them has a bit for each word that is not zero. */
+/**
+ * The data words per page. One extra word after them has a bit for each data word that is not zero.
+ */
 const PAGE_WORDS = 32;
 
 /** A pool of empty pages, shared between sets. */
 export type SparePages = Int32Array[];
 
-/** Spare pages kept at most. */
+/** The maximum number of empty pages kept for reuse. */
 const SPARE_MAX = 64;
 
 export class NumberSet {

@@ -17,27 +17,35 @@ import { ROOMS } from './room.ts';
 /** `packedRank` caps the active tasks at this, so that the rank fits in one number. */
 const TASKS_MAX = 2 ** 20;
 
-/** Fewer active tasks of all services, then more room. A ladder holds nodes in this order. */
+/**
+ * The sort key for spreading: fewer active tasks of all services, then more free resources. Lower
+ * is better. A ladder holds nodes in this order.
+ */
 export function evenRank(nodes: NodeTable, node: number): number {
   return (nodes.activeTasks(node) * ROOMS + ROOMS - 1 - nodes.room(node)) * NODES_MAX + node;
 }
 
-/** A node that has tasks before one that has none, then less room, then more active tasks. */
+/**
+ * The sort key for `pack`: nodes with tasks before empty ones, then fewer free resources, then more
+ * active tasks. Lower is better.
+ */
 export function packedRank(nodes: NodeTable, node: number): number {
   const tasks = Math.min(nodes.activeTasks(node), TASKS_MAX - 1);
   const room = (tasks === 0 ? ROOMS : 0) + nodes.room(node);
   return (room * TASKS_MAX + TASKS_MAX - 1 - tasks) * NODES_MAX + node;
 }
 
-/** The node that a rank belongs to. */
+/** Extracts the node number from a rank. */
 export const nodeOfRank = (rank: number): number => rank - Math.floor(rank / NODES_MAX) * NODES_MAX;
 
-/** The values of an affinity's branches. */
+/** The keys of an affinity preference's two branches: nodes that match it, and all others. */
 export const LIKED = 'liked';
 export const OTHER = 'other';
 
 /**
- * Spreads over label values, or prefers an affinity's matching branch.
+ * The sort key of a branch; lower is better. A spread preference picks the branch with the fewest
+ * tasks, and an affinity picks the matching branch.
+ *
  * @param tasks the service's tasks in the branch
  */
 export const branchRank = (by: Level['by'], value: string, tasks: number): number =>

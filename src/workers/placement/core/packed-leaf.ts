@@ -1,6 +1,6 @@
 /**
- * A leaf for packed tasks, which fill one node after another. A task only improves its node's rank,
- * so that node stays on top of the heap until it is full.
+ * A leaf for the `pack` preference, which fills one node after another. A new task only improves
+ * its node's rank, so that node stays on top of the heap until it is full.
  */
 import { valueAt } from '../../../shared/kit/columns.ts';
 import type { Choice } from './choice.ts';
@@ -17,7 +17,7 @@ export class PackedLeaf {
   /** The number of nodes in the ladder, maintained by `Filing`. */
   filed = 0;
   count = 0;
-  /** The failure count and rank of the last peeked node. */
+  /** The sort keys of the node that `peek` last returned: its failure penalty, then its rank. */
   grade = 0;
   rank = 0;
   readonly #filing: Filing;
@@ -40,7 +40,7 @@ export class PackedLeaf {
     this.#isMade = false;
   }
 
-  /** Not needed, because all nodes are examined anyway. */
+  /** Does nothing, because a packed leaf examines all its nodes anyway. */
   addMarked(): void {}
 
   /** The best node that may be given a task, or -1. */

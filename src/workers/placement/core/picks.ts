@@ -4,7 +4,7 @@ import type { GenericClaim } from '../../../shared/lanes/placement.ts';
 
 export class Picks {
   readonly nodes = new Int32List();
-  /** The tally entry that already counts each task. */
+  /** For each task, the index of the tally entry in which it is already counted. */
   readonly entries = new Int32List();
   /** The generic resources that each task gets; empty where the profile asks for none. */
   readonly claims: (readonly GenericClaim[])[] = [];

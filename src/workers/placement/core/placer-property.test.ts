@@ -1,6 +1,7 @@
 /**
- * The engine against the oracle, over random lives of a small cluster: nodes that come, change and
- * go; tasks that are placed, confirmed, restored, stopped, failed, removed and refused.
+ * Compares the scheduler with the brute-force oracle on random histories of a small cluster: nodes
+ * join, change and leave, and tasks are placed, confirmed, restored, stopped, failed, removed and
+ * rejected.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -38,7 +39,10 @@ const PROFILES = [
   profile({ plugins: [{ type: 'Network', name: 'overlay' }] }),
 ] as const;
 
-/** A few services that meet again and again, among many that are mostly new. */
+/**
+ * A few busy services are picked often, so they accumulate tasks. The others are mostly new when
+ * picked.
+ */
 const SERVICES = 60;
 const BUSY_SERVICES = 5;
 
@@ -130,7 +134,7 @@ const step = fc.oneof(
 
 type Step = typeof step extends fc.Arbitrary<infer T> ? T : never;
 
-/** Drives the engine and the oracle side by side, and compares them. */
+/** Sends the same events to the scheduler and the oracle, and compares their decisions. */
 class Pair {
   readonly placer = new Placer();
   readonly oracle = new Oracle();
@@ -169,7 +173,8 @@ class Pair {
       case 'place':
         return this.#place(next.shape, next.count);
       case 'alone':
-        // One task for each of some services in a row: mostly they are of none that has another.
+        // Place one task for each of several consecutive services, most of which have no other
+        // task.
         for (let i = 0; i < next.count; i++) {
           const service = (next.service + i) % SERVICES;
           this.#place(service * PROFILES.length + next.profile, 1);
@@ -292,7 +297,9 @@ class Pair {
     }
   }
 
-  /** Every task that waits was told why; and, unless texts are held back, the latest reason. */
+  /**
+   * Asserts that every waiting task has an explanation and, if `isCurrent`, that it is up to date.
+   */
   #checkTold(isCurrent: boolean): void {
     for (const task of this.oracle.tasks.values()) {
       const text = this.#reported.get(task.task);
@@ -316,7 +323,7 @@ class Pair {
   }
 }
 
-test('[PL50] the engine decides exactly as the oracle, and says why it does not', () => {
+test('[PL50] the scheduler makes the same decisions as the oracle, and explains each task that it cannot place', () => {
   fc.assert(
     fc.property(
       fc.array(facts, { minLength: NODES, maxLength: NODES }),
@@ -332,30 +339,34 @@ test('[PL50] the engine decides exactly as the oracle, and says why it does not'
   );
 });
 
-longTest('[PL50] the engine agrees with the oracle while thousands of tasks come and go', (t) => {
-  const services = 600;
-  const turn = { t: 'turn', passedMs: 1_000, limit: 100_000 } as const;
-  t.diagnostic(`seed ${TEST_SEED}`);
-  const random = new Random(TEST_SEED);
-  const pair = new Pair(services);
-  for (const size of [600, 2_500, 1_000]) {
-    for (let on = 0; on < NODES; on++) pair.run({ t: 'node', node: on, facts: nodeFacts() });
-    // A large batch gives the columns odd lengths, and the many small ones of each turn then outgrow them.
-    pair.run({ t: 'place', shape: 0, count: 110 + random.below(100) });
-    while (pair.oracle.tasks.size < size) {
-      const plain = random.below(services) * PROFILES.length;
-      pair.run({ t: 'place', shape: plain, count: 1 + random.below(NODES) });
-      if (random.below(100) === 0) pair.run(turn);
+longTest(
+  '[PL50] the scheduler agrees with the oracle while thousands of tasks are added and removed',
+  (t) => {
+    const services = 600;
+    const turn = { t: 'turn', passedMs: 1_000, limit: 100_000 } as const;
+    t.diagnostic(`seed ${TEST_SEED}`);
+    const random = new Random(TEST_SEED);
+    const pair = new Pair(services);
+    for (const size of [600, 2_500, 1_000]) {
+      for (let on = 0; on < NODES; on++) pair.run({ t: 'node', node: on, facts: nodeFacts() });
+      // A large batch grows the arrays to irregular lengths, which the following small batches then
+      // exceed.
+      pair.run({ t: 'place', shape: 0, count: 110 + random.below(100) });
+      while (pair.oracle.tasks.size < size) {
+        const plain = random.below(services) * PROFILES.length;
+        pair.run({ t: 'place', shape: plain, count: 1 + random.below(NODES) });
+        if (random.below(100) === 0) pair.run(turn);
+      }
+      pair.run(turn);
+      for (const next of fc.sample(step, { seed: random.below(2 ** 30), numRuns: 100 }))
+        pair.run(next);
+      while (pair.oracle.tasks.size > 20) pair.run({ t: 'gone', pick: random.below(size) });
+      pair.run(turn);
     }
-    pair.run(turn);
-    for (const next of fc.sample(step, { seed: random.below(2 ** 30), numRuns: 100 }))
-      pair.run(next);
-    while (pair.oracle.tasks.size > 20) pair.run({ t: 'gone', pick: random.below(size) });
-    pair.run(turn);
-  }
-});
+  },
+);
 
-test('[PL31] no node is given more than it has', () => {
+test('[PL31] the tasks on a node never exceed its resources, host ports or max replicas', () => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 60, size: 'max' }), (steps) => {
       const pair = new Pair();

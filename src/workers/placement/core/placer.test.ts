@@ -1,4 +1,4 @@
-/** The rules of SPEC.md one by one, on small clusters that can be checked by eye. */
+/** Tests each rule of SPEC.md on a cluster that is small enough to check by hand. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { fc } from '../../../../test/support/fast-check.ts';
@@ -12,7 +12,7 @@ import type {
 import { Placer } from './placer.ts';
 import { nodeFacts, profile } from './testing/fixtures.ts';
 
-/** An engine with words for what tests say most often. */
+/** Wraps a `Placer` with shorthands for the messages that tests send most often. */
 class Bench {
   readonly placer = new Placer();
   nowMs = 1_000_000;
@@ -27,7 +27,9 @@ class Bench {
     this.placer.apply({ t: 'node', node, facts });
   }
 
-  /** A shape with this profile, of the given service or one of its own. */
+  /**
+   * Registers a shape with this profile, for the given service or a new one. Returns its number.
+   */
   shape(init: Partial<Profile> = {}, service?: number): number {
     const shape = this.#shapes++;
     this.placer.apply({ t: 'profile', profile: shape, facts: profile(init) });
@@ -77,12 +79,14 @@ class Bench {
     this.end('gone', task);
   }
 
-  /** A turn, as the nodes of its decisions in order. */
+  /** Runs one scheduling pass, and returns the chosen nodes in order. */
   decide(limit?: number): number[] {
     return [...this.placer.turn(this.nowMs, limit).nodes];
   }
 
-  /** A turn a second later, as the texts it says. */
+  /**
+   * Advances the clock by a second, runs a scheduling pass, and returns the explanations' texts.
+   */
   explain(): string[] {
     return this.reported().map(({ text }) => text);
   }
@@ -101,7 +105,7 @@ function sorted(numbers: readonly number[]): number[] {
   return numbers.toSorted((a, b) => a - b);
 }
 
-/** Places one task of a profile on a cluster: the nodes that took it, or the reason. */
+/** Places one task on these nodes. Returns the chosen node, or the reason why none fits. */
 function outcome(init: Partial<Profile>, nodes: readonly NodeFacts[]): number | string {
   const bench = new Bench(nodes);
   bench.place(bench.shape(init));
@@ -109,7 +113,7 @@ function outcome(init: Partial<Profile>, nodes: readonly NodeFacts[]): number | 
   return decided[0] ?? explanations[0]?.text ?? 'nothing was said';
 }
 
-test('[PL1] a node that is not available takes nothing', () => {
+test('[PL1] an unavailable node gets no task', () => {
   const off = nodeFacts({ available: false });
   assert.equal(outcome({}, [off, nodeFacts()]), 1);
   assert.equal(outcome({}, [off]), 'no suitable node (1 node not available for new tasks)');
@@ -125,7 +129,7 @@ test('[PL1] a node whose Docker Engine is down is refused with that reason', () 
   assert.equal(outcome({}, [down]), 'no suitable node (Docker Engine is down on 1 node)');
 });
 
-test('[PL76] a task goes only to a node that has its data, and its reasons are about that node', () => {
+test('[PL76] a task goes only to a node that has its data, and only that node counts in its pending reason', () => {
   const home = nodeFacts({ memoryBytes: 100 }, { id: 'home' });
   const others = [nodeFacts(), nodeFacts({ available: false })];
   assert.equal(outcome({ homes: ['home'] }, [...others, home]), 2);
@@ -136,7 +140,7 @@ test('[PL76] a task goes only to a node that has its data, and its reasons are a
   assert.equal(outcome({ homes: [] }, [...others, home]), 'no suitable node');
 });
 
-test('[PL2] reservations must be free, and only those that are made', () => {
+test('[PL2] a node needs enough of each resource that the task reserves, and other resources are not checked', () => {
   const small = nodeFacts({ nanoCpus: 1e9, memoryBytes: 100 });
   assert.equal(outcome({ nanoCpus: 1e9, memoryBytes: 100 }, [small]), 0);
   const text = 'no suitable node (insufficient resources on 1 node)';
@@ -157,7 +161,7 @@ test('[PL2] reservations must be free, and only those that are made', () => {
   assert.deepEqual(bench.decide(), [0], 'short of processors, but only memory is asked for');
 });
 
-test('[PL3] plugins that the task names must be there', () => {
+test('[PL3] a node must have the plugins that the task needs', () => {
   const overlay = { plugins: [{ type: 'Network', name: 'overlay' }] };
   const missing = 'no suitable node (missing plugin on 1 node)';
   assert.equal(outcome(overlay, [nodeFacts({ plugins: [] })]), missing);
@@ -179,7 +183,7 @@ test('[PL3] plugins that the task names must be there', () => {
   assert.equal(outcome(gelf, [nodeFacts({ plugins: [{ type: 'Log', name: 'syslog' }] })]), missing);
 });
 
-test('[PL4] a task goes only where the executor that it asks for exists', () => {
+test('[PL4] a task goes only to a node that has the runtime it requests', () => {
   const inventory = nodeFacts({ plugins: [{ type: 'Network', name: 'overlay' }] });
   const both = nodeFacts({
     plugins: [
@@ -201,13 +205,13 @@ test('[PL4] a task goes only where the executor that it asks for exists', () => 
   );
 });
 
-test('[PL4] a node that says it can run nothing gets nothing', () => {
+test('[PL4] a node that reports the runtime "none" gets no task', () => {
   const none = nodeFacts({ plugins: [{ type: 'Runtime', name: 'none' }] });
   assert.equal(outcome({}, [none]), 'no suitable node (no runtime on 1 node)');
   assert.equal(outcome({}, [none, nodeFacts()]), 1);
 });
 
-test('[PL5] constraints must hold, and do not count when they do not parse', () => {
+test('[PL5] a node must satisfy all constraints, unless one does not parse', () => {
   const east = nodeFacts({}, { labels: { zone: 'east' } });
   assert.equal(outcome({ constraints: ['node.labels.zone==east'] }, [nodeFacts(), east]), 1);
   assert.equal(
@@ -217,7 +221,7 @@ test('[PL5] constraints must hold, and do not count when they do not parse', () 
   assert.equal(outcome({ constraints: ['node.labels.zone==west', 'x'] }, [east]), 0);
 });
 
-test('[PL6] one of the platforms must be the node’s', () => {
+test("[PL6] the node's platform must match one of the task's platforms", () => {
   const arm = nodeFacts({}, { os: 'linux', architecture: 'aarch64' });
   const windows = nodeFacts({}, { os: 'windows', architecture: 'x86_64' });
   const nodes = [arm, windows];
@@ -231,7 +235,7 @@ test('[PL6] one of the platforms must be the node’s', () => {
   assert.equal(outcome(platforms('', ''), [unsaid, arm]), 1);
 });
 
-test('[PL7] a host port is held once on a node', () => {
+test('[PL7] only one task per node can publish a given host port', () => {
   const bench = new Bench([nodeFacts(), nodeFacts()]);
   const web = bench.shape({ hostPorts: [80] });
   const [first = -1] = bench.place(web, 3);
@@ -246,7 +250,7 @@ test('[PL7] a host port is held once on a node', () => {
 const onHost = (host: string, zone: string): NodeFacts =>
   nodeFacts({ plugins: [{ type: HOST_PLUGIN, name: host }] }, { labels: { zone } });
 
-test('[PL7] two workers of one Docker Engine have its ports once', () => {
+test('[PL7] two workers on the same Docker Engine share its host ports', () => {
   const nodes = [onHost('one', 'a'), onHost('one', 'b'), onHost('two', 'c')];
   for (const preferences of [[], ['node.labels.zone']]) {
     const bench = new Bench(nodes);
@@ -254,13 +258,13 @@ test('[PL7] two workers of one Docker Engine have its ports once', () => {
     assert.deepEqual(bench.decide(), [0, 2]);
     bench.end('gone', first);
     assert.deepEqual(bench.decide(), [0]);
-    // The machine went, and came again as another node.
+    // The host has rejoined as another node, so the old node is unavailable.
     bench.node(0, { ...onHost('one', 'a'), available: false });
     assert.deepEqual(bench.decide(), [1]);
   }
 });
 
-test('[PL7] the text names the nodes whose port is taken', () => {
+test('[PL7] the pending reason counts the nodes whose host port is in use', () => {
   const bench = new Bench([nodeFacts(), nodeFacts()]);
   bench.place(bench.shape({ hostPorts: [80] }), 3);
   assert.deepEqual(bench.explain(), [
@@ -294,14 +298,14 @@ test('[PL8] a leaving task counts against max replicas until it is told to stop'
   assert.deepEqual(bench.decide(), [0]);
 });
 
-test('[PL8] replicas of all versions of the service count', () => {
+test('[PL8] tasks of all spec versions count against max replicas', () => {
   const bench = new Bench([nodeFacts()]);
   bench.hold(bench.shape({}, 7), 0);
   bench.place(bench.shape({ replicasMax: 1 }, 7));
   assert.deepEqual(bench.decide(), []);
 });
 
-test('[PL10] fewest of the service, then fewest tasks, then most room, then the lowest number', () => {
+test('[PL10] nodes are ranked by fewest tasks of the service, fewest tasks overall, most free resources, then lowest number', () => {
   const bench = new Bench([nodeFacts({ nanoCpus: 2e9 }), nodeFacts(), nodeFacts()]);
   const other = bench.shape();
   const mine = bench.shape({}, 7);
@@ -335,7 +339,7 @@ test('[PL11] five failures in five minutes make a node the last choice', () => {
   assert.deepEqual(bench.decide(), [0], 'five minutes later it is forgotten');
 });
 
-test('[PL11] failures of tasks whose node was given do not count, nor those of a former node', () => {
+test('[PL11] failures of preassigned tasks do not count against a node, nor do failures from before it was removed', () => {
   const bench = new Bench([nodeFacts(), nodeFacts()]);
   const shape = bench.shape({}, 7);
   for (let failures = 0; failures < 6; failures++) {
@@ -354,7 +358,7 @@ test('[PL11] failures of tasks whose node was given do not count, nor those of a
   assert.deepEqual(bench.decide(), [0]);
 });
 
-test('[PL11] among tainted nodes the one with fewer failures is better, and taint parts branches', () => {
+test('[PL11] of two nodes with many failures the one with fewer is chosen, also across spread branches', () => {
   const zones = ['a', 'b'].map((zone) => nodeFacts({}, { labels: { zone } }));
   for (const preferences of [[], ['node.labels.zone']]) {
     const bench = new Bench(zones);
@@ -376,7 +380,7 @@ test('[PL11] among tainted nodes the one with fewer failures is better, and tain
   }
 });
 
-test('[PL12] replicas are even within one task, wherever they were before', () => {
+test('[PL12] new tasks balance a service to within one task per node, whatever its earlier distribution', () => {
   fc.assert(
     fc.property(
       fc.array(fc.nat(6), { minLength: 1, maxLength: 12 }),
@@ -397,14 +401,14 @@ test('[PL12] replicas are even within one task, wherever they were before', () =
   );
 });
 
-test('[PL13] tasks spread evenly over label values before nodes', () => {
+test('[PL13] a spread preference balances tasks over label values first, and then over nodes', () => {
   const zones = ['a', 'a', 'b'].map((zone) => nodeFacts({}, { labels: { zone } }));
   const bench = new Bench(zones);
   bench.place(bench.shape({ preferences: ['node.labels.zone'] }), 4);
   assert.deepEqual(sorted(bench.decide()), [0, 1, 2, 2]);
 });
 
-test('[PL84] tasks in a branch count even on nodes that take no more', () => {
+test('[PL84] tasks on an unavailable node still count for its spread branch', () => {
   const zones = ['a', 'a', 'b'].map((zone) => nodeFacts({}, { labels: { zone } }));
   const bench = new Bench(zones);
   const shape = bench.shape({ preferences: ['node.labels.zone'] }, 7);
@@ -414,7 +418,7 @@ test('[PL84] tasks in a branch count even on nodes that take no more', () => {
   assert.deepEqual(bench.decide(), [2, 2, 2, 1]);
 });
 
-test('[PL13] between branches with equally many, the one with the better node', () => {
+test('[PL13] of spread branches with equally many tasks, the one with the better node is chosen', () => {
   const zones = ['a', 'b', 'c'].map((zone) => nodeFacts({}, { labels: { zone } }));
   const bench = new Bench(zones);
   for (let service = 0; service < 6; service++) {
@@ -423,7 +427,7 @@ test('[PL13] between branches with equally many, the one with the better node', 
   assert.deepEqual(bench.decide(), [0, 1, 2, 0, 1, 2]);
 });
 
-test('[PL14] a full branch gives its share to the others; unknown descriptors are skipped', () => {
+test('[PL14] a full spread branch gives its share to the others, and unknown spread descriptors are ignored', () => {
   const small = nodeFacts({ nanoCpus: 1e9 }, { engineLabels: { rack: 'a' } });
   const bench = new Bench([small, nodeFacts({}, { engineLabels: { rack: 'b' } }), nodeFacts()]);
   const preferences = ['node.hostname', 'engine.labels.rack', 'nonsense'];
@@ -431,7 +435,7 @@ test('[PL14] a full branch gives its share to the others; unknown descriptors ar
   assert.deepEqual(sorted(bench.decide()), [0, 1, 1, 1, 2, 2, 2]);
 });
 
-test('[PL14] levels nest: each branch is even inside', () => {
+test('[PL14] nested spread preferences balance tasks over zones, and then over the racks of each zone', () => {
   const nodes = ['a1', 'a1', 'a2', 'b1'].map((place) =>
     nodeFacts({}, { labels: { zone: place.slice(0, 1), rack: place.slice(1) } }),
   );
@@ -440,7 +444,7 @@ test('[PL14] levels nest: each branch is even inside', () => {
   assert.deepEqual(sorted(bench.decide()), [0, 1, 2, 2, 3, 3, 3, 3]);
 });
 
-test('[PL16] tasks go to the nodes that are liked while these can take one, evenly, and then elsewhere', () => {
+test('[PL16] tasks spread over the nodes that match an affinity until those are full, and then go to others', () => {
   const labels = { disk: 'ssd' };
   const ssd = (cpus: number): NodeFacts => nodeFacts({ nanoCpus: cpus * 1e9 }, { labels });
   const bench = new Bench([nodeFacts(), ssd(2), ssd(1), nodeFacts()]);
@@ -452,7 +456,7 @@ test('[PL16] tasks go to the nodes that are liked while these can take one, even
   assert.deepEqual(sorted(bench.decide()), [0, 0, 3], 'one task of each service');
 });
 
-test('[PL17] tasks that keep together fill one node after the other, those in use first', () => {
+test('[PL17] with pack, tasks fill one node after another, starting with nodes that have tasks', () => {
   const bench = new Bench([2, 4, 3].map((cpus) => nodeFacts({ nanoCpus: cpus * 1e9 })));
   bench.hold(bench.shape({ nanoCpus: 1e9 }), 1);
   const packed = { preferences: ['pack'], nanoCpus: 1e9 };
@@ -462,7 +466,7 @@ test('[PL17] tasks that keep together fill one node after the other, those in us
   assert.deepEqual(bench.decide(), [2]);
 });
 
-test('[PL15] names are claimed in the order in which the node lists them', () => {
+test('[PL15] named generic resources are claimed in the order in which the node lists them', () => {
   const gpus = { kind: 'gpu', names: ['z', 'a', 'm', 'b'], count: 0 };
   const disks = { kind: 'disk', names: [], count: 3 };
   const bench = new Bench([nodeFacts({ generic: [gpus, disks] })]);
@@ -485,7 +489,7 @@ test('[PL15] names are claimed in the order in which the node lists them', () =>
   ]);
 });
 
-test('[PL20] a task with a given node waits for that node, and is told its reason bare', () => {
+test('[PL20] a preassigned task waits for its node, and its pending reason has no "no suitable node" prefix', () => {
   const full = nodeFacts({ nanoCpus: 1e9 });
   const bench = new Bench([full, nodeFacts()]);
   const shape = bench.shape({ nanoCpus: 1e9 });
@@ -506,7 +510,7 @@ test('[PL20] a task with a given node waits for that node, and is told its reaso
   assert.deepEqual(bench.decide(), [0]);
 });
 
-test('[PL20] nothing is said of a node that is not known, and the task waits for it', () => {
+test('[PL20] a task preassigned to an unknown node waits for it, with no pending reason', () => {
   const bench = new Bench();
   bench.confirm(bench.shape(), 3);
   assert.deepEqual(bench.explain(), []);
@@ -514,7 +518,7 @@ test('[PL20] nothing is said of a node that is not known, and the task waits for
   assert.deepEqual(bench.decide(), [3]);
 });
 
-test('[PL20] tasks with a given node come first', () => {
+test('[PL20] preassigned tasks are confirmed before other tasks are placed', () => {
   const bench = new Bench([nodeFacts({ nanoCpus: 1e9 })]);
   const shape = bench.shape({ nanoCpus: 1e9 });
   bench.place(shape);
@@ -522,7 +526,7 @@ test('[PL20] tasks with a given node come first', () => {
   assert.deepEqual([...bench.placer.turn(bench.nowMs).tasks], [given]);
 });
 
-test('[PL21] reasons stand in order of nodes, then of the pipeline', () => {
+test('[PL21] pending reasons are sorted by node count, then by filter order', () => {
   const nodes = [
     nodeFacts({ nanoCpus: 0 }),
     nodeFacts({ nanoCpus: 0 }),
@@ -538,7 +542,7 @@ test('[PL21] reasons stand in order of nodes, then of the pipeline', () => {
   assert.equal(outcome({}, []), 'no suitable node');
 });
 
-test('[PL22] a text is said once to each task, and at most once a second anew', () => {
+test('[PL22] a pending reason is reported once per task, and recomputed at most once a second', () => {
   const bench = new Bench([nodeFacts({ nanoCpus: 0 })]);
   const shape = bench.shape({ nanoCpus: 1 });
   const first = bench.place(shape, 2);
@@ -562,7 +566,7 @@ test('[PL22] a text is said once to each task, and at most once a second anew', 
   assert.equal(later.wakeAtMs, undefined);
 });
 
-test('[PL23] a waiting task is tried again at every release and at every change of a node', () => {
+test('[PL23] a waiting task is retried whenever resources are released or a node changes', () => {
   const tight = nodeFacts({ nanoCpus: 1e9 });
   const bench = new Bench([tight]);
   const whole = bench.shape({ nanoCpus: 1e9 });
@@ -585,7 +589,7 @@ test('[PL23] a waiting task is tried again at every release and at every change 
   assert.deepEqual(bench.decide(), [1], 'a node joined');
 });
 
-test('[PL23] a waiting task that is gone is not placed', () => {
+test('[PL23] a task that is deleted while it waits is not placed', () => {
   const bench = new Bench([nodeFacts({ available: false })]);
   const shape = bench.shape();
   const [first = -1, second = -1, third = -1] = bench.place(shape, 3);
@@ -596,7 +600,7 @@ test('[PL23] a waiting task that is gone is not placed', () => {
   assert.deepEqual([...bench.placer.turn(bench.nowMs).tasks], [first, third]);
 });
 
-test('[PL24] a refused decision is undone, and the task waits again', () => {
+test('[PL24] a decision that the store rejects is undone, and the task waits again', () => {
   const gpu = { kind: 'gpu', names: ['g'], count: 0 };
   const bench = new Bench([nodeFacts({ nanoCpus: 1e9, generic: [gpu] })]);
   const shape = bench.shape({
@@ -618,7 +622,7 @@ test('[PL24] a refused decision is undone, and the task waits again', () => {
   }
 });
 
-test('[PL25] a turn makes so many decisions and no more', () => {
+test('[PL25] a scheduling pass stops at its limit of decisions, and reports whether more remain', () => {
   const bench = new Bench([nodeFacts(), nodeFacts()]);
   bench.place(bench.shape(), 3);
   bench.place(bench.shape(), 2);
@@ -633,7 +637,7 @@ test('[PL25] a turn makes so many decisions and no more', () => {
   );
 });
 
-test('[PL30] a task that is to end keeps what it holds until it is gone', () => {
+test('[PL30] a stopping task keeps its reservations until it is gone', () => {
   const bench = new Bench([nodeFacts({ nanoCpus: 1e9 })]);
   const shape = bench.shape({ nanoCpus: 1e9 });
   const [task = -1] = bench.place(shape);
@@ -647,7 +651,7 @@ test('[PL30] a task that is to end keeps what it holds until it is gone', () => 
   assert.equal(bench.placer.activeTasks(0), 1);
 });
 
-test('[PL53] a service that is on most nodes goes on where it has least, then where there is least', () => {
+test('[PL53] a service on most nodes gets new tasks where it has the fewest, then on the least loaded node', () => {
   const bench = new Bench(Array.from({ length: 9 }, () => nodeFacts()));
   const shape = bench.shape();
   bench.place(shape, 8);
@@ -659,7 +663,7 @@ test('[PL53] a service that is on most nodes goes on where it has least, then wh
   assert.deepEqual(bench.decide(), [3, 4, 5, 6, 7, 8, 0, 1, 2, 3, 4, 5]);
 });
 
-test('[PL54] tasks of services that are nowhere go in the node order, whatever they spread over', () => {
+test('[PL54] the first task of each service goes to the least loaded node, regardless of spread preferences', () => {
   const zones = ['a', 'a', 'a', 'b'];
   const bench = new Bench(zones.map((zone) => nodeFacts({ nanoCpus: 2e9 }, { labels: { zone } })));
   const spread = { preferences: ['node.labels.zone'], nanoCpus: 1e9 };
@@ -672,7 +676,7 @@ test('[PL54] tasks of services that are nowhere go in the node order, whatever t
   assert.deepEqual(bench.decide(), [2, 3, 0, 0, 0, 0, 0, 0], 'each as long as it has room');
 });
 
-test('[PL55] shapes with one profile are told together, unless replicas are limited', () => {
+test('[PL55] services with the same requirements share one pending reason, unless they limit replicas per node', () => {
   const bench = new Bench([nodeFacts({ nanoCpus: 1e9 })]);
   bench.placer.apply({ t: 'profile', profile: 100, facts: profile({ nanoCpus: 2e9 }) });
   bench.placer.apply({ t: 'profile', profile: 101, facts: profile({ replicasMax: 1 }) });
@@ -695,7 +699,7 @@ test('[PL55] shapes with one profile are told together, unless replicas are limi
   );
 });
 
-test('what main must not say is refused as a defect', () => {
+test('an invalid message from the main thread throws', () => {
   const bench = new Bench([nodeFacts()]);
   const shape = bench.shape();
   const [task = -1] = bench.place(shape);
@@ -706,7 +710,7 @@ test('what main must not say is refused as a defect', () => {
   assert.throws(() => bench.node(1 << 22, nodeFacts()));
 });
 
-test('[PL56] a service goes on where its last turn ended, unless something happened since', () => {
+test('[PL56] a search for a service resumes in the next pass, and restarts if the nodes have changed', () => {
   const cluster = Array.from({ length: 5 }, () => nodeFacts({ nanoCpus: 3e9 }));
   const bench = new Bench(cluster);
   const service = 7;
@@ -737,7 +741,8 @@ test('[PL10] a service is spread evenly while the cluster grows node by node', (
   const shape = bench.shape();
   for (let node = 0; node < 100; node++) {
     bench.node(node, nodeFacts());
-    // The later a node comes, the emptier it is: only what the service has there speaks against it.
+    // Each new node has no more tasks than the earlier ones, so only the service's own tasks there
+    // can rank it lower.
     for (let i = node; i < 100; i += 10) bench.hold(other, node);
     bench.place(shape, 2);
     assert.deepEqual(bench.decide(), [node, node]);
@@ -747,7 +752,7 @@ test('[PL10] a service is spread evenly while the cluster grows node by node', (
   for (const half of [nodes.slice(0, 100), nodes.slice(100)]) assert.equal(new Set(half).size, 100);
 });
 
-test('[PL18] a task avoids the nodes that could not start it, whatever it prefers', () => {
+test('[PL18] a task avoids the nodes that could not start its predecessors, whatever its preferences', () => {
   const zones = ['a', 'b', 'c'].map((zone) => nodeFacts({}, { labels: { zone } }));
   for (const preferences of [
     [],
@@ -770,7 +775,7 @@ test('[PL18] a task avoids the nodes that could not start it, whatever it prefer
   }
 });
 
-test('[PL18] other tasks of the service avoid nothing, and any number of retries is placed', () => {
+test('[PL18] only the retried task avoids a node, and any number of retried tasks is placed in one pass', () => {
   const bench = new Bench([nodeFacts(), nodeFacts()]);
   const shape = bench.shape();
   const avoid = (task = -1): void =>

@@ -26,25 +26,26 @@ import { WaitingList } from './waiting-list.ts';
 /** The queue of tasks with a preassigned node; the shapes' queues follow it. */
 const CONFIRMING = 0;
 
-/** Maximum decisions per turn. */
+/** The maximum number of tasks placed in one scheduling pass (a *turn*). */
 const DECISIONS_MAX = 65_536;
 
 /**
- * Tasks of a shape that avoid nodes in one turn. Each needs its own search. When more fail at once,
- * either the service is at fault or the nodes are tainted.
+ * How many tasks of a shape may avoid their predecessors' nodes in one scheduling pass. Each needs
+ * its own search. When more fail at once, either the service is at fault, or the failure log
+ * already penalizes the nodes.
  */
 const AVOIDING_MAX = 100;
 
-/** What a turn decided. */
+/** The result of one scheduling pass. */
 export type Outcome = {
   /** `tasks[i]` goes to `nodes[i]`. */
   readonly tasks: Int32Array;
   readonly nodes: Int32Array;
   readonly claims: readonly TaskClaims[];
   readonly explanations: readonly Explanation[];
-  /** Whether another turn is needed immediately. */
+  /** Whether another scheduling pass is needed immediately. */
   readonly hasMore: boolean;
-  /** When another turn is due even without messages, or undefined. */
+  /** When another scheduling pass is due even without messages, or undefined. */
   readonly wakeAtMs: number | undefined;
 };
 
@@ -56,7 +57,10 @@ export class Placer {
   readonly #tasks = new TaskTable();
   readonly #shapes = new Shapes();
   readonly #tally = new Tally();
-  /** Counts the leaving tasks, as `#tally` does the active ones. */
+  /**
+   * Counts the tasks that are being replaced per service and node, as `#tally` does the active
+   * ones.
+   */
   readonly #leaving = new Tally();
   readonly #failures = new FailureLog();
   /** By task: the nodes that could not start its predecessors. */
@@ -64,12 +68,17 @@ export class Placer {
   readonly #holdings: Holdings;
   readonly #search: Search;
   readonly #explainer: Explainer;
-  /** The journal position up to which all confirming tasks were checked; -1 if one is new. */
+  /**
+   * The journal position up to which all preassigned tasks were checked; -1 after a new one
+   * arrives.
+   */
   #confirmedTo = -1;
   readonly #waiting = new WaitingList();
-  /** Shapes that ran out of waiting tasks since the last turn; they keep their place for now. */
+  /**
+   * Shapes whose last waiting task was removed. They stay in `#waiting` until the next pass ends.
+   */
   readonly #emptied = new Int32List();
-  /** The shapes visited in this turn whose tasks fit no node. */
+  /** The shapes visited in this scheduling pass whose tasks fit no node. */
   readonly #stuck = new Int32List();
   readonly #placedTasks = new Int32List();
   readonly #placedNodes = new Int32List();
@@ -155,7 +164,7 @@ export class Placer {
     };
   }
 
-  /** For tests and counters. */
+  /** The number of active tasks on the node, for tests and metrics. */
   activeTasks(node: number): number {
     return this.#nodes.activeTasks(node);
   }
@@ -282,7 +291,11 @@ export class Placer {
     return explanations;
   }
 
-  /** @returns the filter that the node fails; `PASSES` also if the node is not known yet */
+  /**
+   * Confirms a task on its preassigned node if it fits.
+   *
+   * @returns the filter that the node fails, or `PASSES`, also if the node is not known yet
+   */
   #confirmOne(task: number, node: number): number {
     const shape = this.#tasks.shape(task);
     const facts = this.#nodes.facts(node);
@@ -300,7 +313,11 @@ export class Placer {
     return PASSES;
   }
 
-  /** @returns whether the limit left tasks that may still fit a node */
+  /**
+   * Places the waiting tasks, shape by shape.
+   *
+   * @returns whether it stopped at `decisionsMax` with tasks left that may fit a node
+   */
   #placeAll(nowMs: number, decisionsMax: number): boolean {
     const waiting = this.#waiting;
     const stuck = this.#stuck;
@@ -337,7 +354,7 @@ export class Placer {
     this.#emptied.clear();
   }
 
-  /** Whether the shape fitted no node before, and still fits none. */
+  /** Whether the shape's tasks fitted no node in an earlier search, and still fit none. */
   #isHopeless(shape: number): boolean {
     const { head } = this.#nodes.journal;
     const exhaustedAt = this.#shapes.exhaustedAt(shape);

@@ -1,13 +1,14 @@
 /**
- * The nodes whose facts make them eligible for a profile, as a tree with one level per preference
- * and a ladder of nodes at each leaf. Profiles that differ only in their reservations share a pool.
+ * A *pool* holds the nodes whose attributes pass a profile's filters, as a decision tree with one
+ * level per placement preference. Each leaf keeps its nodes sorted in a ladder (`ladder.ts`).
+ * Profiles that differ only in their reservations share a pool.
  *
- * A *narrow* pool serves profiles with equal reservations, and omits nodes without enough room, so
- * that walks do not skip the same full nodes repeatedly.
+ * A *narrow* pool serves profiles with equal reservations, and omits nodes with too few free
+ * resources, so that searches do not skip the same full nodes repeatedly.
  *
- * A pool is updated lazily. A node that got fuller is refiled when a walk reaches it, and other
- * changes are read from the journal on the pool's next use. A placement thus costs nothing in other
- * pools.
+ * A pool is updated lazily. A node that got fuller is repositioned when a search reaches it, and
+ * other changes are read from the journal on the pool's next use. A placement thus costs nothing in
+ * other pools.
  */
 import assert from 'node:assert/strict';
 import {
@@ -25,9 +26,9 @@ import type { NodeTable } from './node-table.ts';
 import { LIKED, OTHER } from './order.ts';
 import { PackedLeaf } from './packed-leaf.ts';
 
-/** The leaf of an unknown node. */
+/** The value in `#leafOf` for an unknown node. */
 const NOWHERE = -1;
-/** The rung of a node that is in no ladder. */
+/** The value in `#rung` for a node that is in no ladder, and so cannot be chosen. */
 const UNFILED = -1;
 
 export type PoolKind = {
@@ -41,17 +42,23 @@ export class Pool {
   readonly #nodes: NodeTable;
   readonly #profile: CompiledProfile;
   readonly #kind: PoolKind;
-  /** The first filter about the node alone that refuses each node, or `PASSES`. */
+  /** For each node, the first filter on node attributes that it fails, or `PASSES`. */
   #verdicts = new Uint8Array(0);
   /** Each node's leaf, by its index among the leaves. */
   #leafOf = new Int32Array(0);
-  /** Where each node is filed in its leaf's ladder. */
+  /**
+   * Each node's position in its leaf's ladder: its task count (rung) and free-resource bucket
+   * (room).
+   */
   #rung = new Int32Array(0);
   #room = new Uint8Array(0);
   #root: Branch;
   #leaves: (Leaf | PackedLeaf)[] = [];
   #eligible = 0;
-  /** The version of the facts that each verdict and leaf were computed from. */
+  /**
+   * For each node, the version of its attributes from which `#verdicts` and `#leafOf` were
+   * computed.
+   */
   #factsAge = new Int32Array(0);
   /** Journal position up to which the pool has read; -1 before the first time. */
   #readTo = -1;
@@ -88,7 +95,7 @@ export class Pool {
     this.#readTo = journal.read();
   }
 
-  /** The first filter about the node alone that refuses it, or `PASSES`. */
+  /** The first filter on node attributes that the node fails, or `PASSES`. */
   verdictOf(node: number): number {
     return this.#verdicts[node] ?? PASSES;
   }
@@ -103,7 +110,7 @@ export class Pool {
     return (this.#rung[node] ?? UNFILED) !== UNFILED;
   }
 
-  /** Refiles a node whose position is stale; true if it moved. */
+  /** Moves a node to its current position in the ladder, if its load changed. True if it moved. */
   refile(node: number, leaf: Filed): boolean {
     const rung = this.#rung[node] ?? UNFILED;
     const room = this.#room[node] ?? 0;
@@ -117,7 +124,9 @@ export class Pool {
     return true;
   }
 
-  /** A narrow pool omits a node without enough room, until the node changes. */
+  /**
+   * Called for a node with too few free resources. A narrow pool omits it until the node changes.
+   */
   refuse(node: number, leaf: Filed): void {
     if (!this.#kind.isNarrow) return;
     this.#unfile(node, leaf, this.#rung[node] ?? UNFILED);
@@ -204,7 +213,7 @@ export class Pool {
   }
 }
 
-/** In which branch of a level a node is. */
+/** Returns the key of the branch that a node belongs to under one preference. */
 function valueOf(level: Level | undefined, subject: ConstraintSubject): string {
   if (level?.by === 'label') return subjectLabel(level.label, subject) ?? '';
   return level !== undefined && matchesConstraints([level.constraint], subject) ? LIKED : OTHER;

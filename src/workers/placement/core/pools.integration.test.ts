@@ -1,4 +1,4 @@
-/** Which pool a profile gets, and what a narrow one saves. */
+/** Tests which pool a profile gets, and that a narrow pool omits full nodes. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { longTest } from '../../../../test/support/long.ts';
@@ -15,7 +15,7 @@ function table(nodes: number, nanoCpus: (node: number) => number): NodeTable {
   return made;
 }
 
-test('[PL51] profiles that differ only in what they take share a pool', () => {
+test('[PL51] profiles that differ only in their reservations and host ports share a pool', () => {
   const pools = new Pools(table(3, () => 1e9));
   const small = compileProfile(profile({ nanoCpus: 1 }));
   const large = compileProfile(profile({ nanoCpus: 2, hostPorts: [80] }));
@@ -24,7 +24,7 @@ test('[PL51] profiles that differ only in what they take share a pool', () => {
   assert.notEqual(pools.get(small), pools.get(other));
 });
 
-test('[PL52] after many wasted steps a profile gets a pool without the full nodes', () => {
+test('[PL52] a profile whose searches often reach full nodes gets a pool without them', () => {
   const nodes = table(4, (node) => (node === 3 ? 1e9 : 100));
   const pools = new Pools(nodes);
   const asking = compileProfile(profile({ nanoCpus: 200 }));
@@ -45,7 +45,7 @@ test('[PL52] after many wasted steps a profile gets a pool without the full node
   assert.equal(narrow.isEligible(1), true);
 });
 
-longTest('[PL52] pools that are not used are given up when there are too many', () => {
+longTest('[PL52] the least recently used pool is evicted when the cache is full', () => {
   const nodes = new NodeTable();
   nodes.ensure(1_100_000);
   const pools = new Pools(nodes);

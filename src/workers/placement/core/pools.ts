@@ -1,19 +1,19 @@
 /**
- * An LRU cache of pools, keyed by eligibility. A profile whose walks have wasted as many steps as
- * there are nodes gets a narrow pool, which costs no more than that to build. A flat pool ignores
- * preferences.
+ * An LRU cache of pools, keyed by a profile's filters and preferences. Once a profile's searches
+ * have skipped as many full nodes as the cluster has nodes, it gets a narrow pool, which omits them
+ * and costs no more than that to build. A flat pool ignores preferences.
  */
 import type { CompiledProfile } from './compiled-profile.ts';
 import type { NodeTable } from './node-table.ts';
 import { Pool, type PoolKind } from './pool.ts';
 
-/** Nodes kept in all pools together: about 14 bytes each. */
+/** The limit on the total number of nodes in all cached pools. Each takes about 14 bytes. */
 const POOLED_NODES_MAX = 16_000_000;
 const POOLS_MIN = 16;
 
 const FLAT = { levels: [], isPacked: false } as const;
 
-/** A pool in use. */
+/** A cache entry for one pool. */
 type Kept = {
   readonly key: string;
   readonly pool: Pool;

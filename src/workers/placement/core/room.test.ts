@@ -1,4 +1,4 @@
-/** The steps of room: what they promise to whoever skips by them. */
+/** Tests that skipping nodes by their free-resource bucket never skips a node that fits. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { fc } from '../../../../test/support/fast-check.ts';
@@ -11,7 +11,7 @@ function has(mask: { low: number; high: number }, room: number): boolean {
   return ((room < 32 ? mask.low >>> room : mask.high >>> (room - 32)) & 1) === 1;
 }
 
-test('[PL62] a node that fits a request is in a room of the request', () => {
+test("[PL62] a node that fits a request is in a free-resource bucket that the request's mask includes", () => {
   fc.assert(
     fc.property(
       nanoCpus,
@@ -26,7 +26,7 @@ test('[PL62] a node that fits a request is in a room of the request', () => {
   );
 });
 
-test('[PL62] rooms below a request are ruled out', () => {
+test("[PL62] a request's mask excludes the buckets with too few free resources", () => {
   assert.equal(roomOf(-1, -1), 0);
   assert.equal(roomOf(249_999_999, 0), 0);
   assert.equal(roomOf(250_000_000, 268_435_456), 9);
@@ -37,7 +37,7 @@ test('[PL62] rooms below a request are ruled out', () => {
   assert.deepEqual(roomsFor(0, 0), { low: -1, high: -1 });
 });
 
-test('the highest room of a mask is found from any point down', () => {
+test('highestRoom returns the highest bucket of a mask that is not above a given one', () => {
   fc.assert(
     fc.property(fc.integer(), fc.integer(), fc.integer({ min: -1, max: 63 }), (low, high, from) => {
       let expected = -1;

@@ -1,8 +1,8 @@
 /**
- * A node's free resources as one of 64 buckets: 8 steps of CPU by 8 of memory, each step twice the
- * previous. A node below a request's step cannot take it, so whole groups of full nodes are skipped
- * unexamined. Room is also the second-last rule of the node order: among equals, the roomier node
- * wins.
+ * A *room* is a node's free resources, rounded to one of 64 buckets: 8 steps of CPU by 8 of memory,
+ * each step twice the previous. A node in a lower step than a request cannot fit it, so whole
+ * groups of full nodes are skipped unexamined. Rooms also break ties between nodes with equal task
+ * counts: the higher room wins.
  */
 
 const CPU_UNIT_NANOS = 250_000_000;
@@ -19,17 +19,17 @@ function step(amount: number, unit: number): number {
   return amount < unit ? 0 : 32 - Math.clz32(amount / unit);
 }
 
-/** The room of a node with this much free: 0 to 63, with CPU more significant than memory. */
+/** Returns the bucket for these free resources: 0 to 63, with CPU more significant than memory. */
 export function roomOf(freeNanoCpus: number, freeMemoryBytes: number): number {
   return step(freeNanoCpus, CPU_UNIT_NANOS) * 8 + step(freeMemoryBytes, MEMORY_UNIT_BYTES);
 }
 
-/** Rooms in which a request may fit, as bits: rooms 0 to 31 in `low`, 32 to 63 in `high`. */
+/** A 64-bit set of free-resource buckets: 0 to 31 in `low`, 32 to 63 in `high`. */
 export type RoomMask = { readonly low: number; readonly high: number };
 
 export const ALL_ROOMS: RoomMask = { low: -1, high: -1 };
 
-/** A resource that is not asked for (0) rules out no room. */
+/** Returns the buckets whose nodes may fit this reservation. An amount of 0 excludes no bucket. */
 export function roomsFor(nanoCpus: number, memoryBytes: number): RoomMask {
   const cpuStep = nanoCpus > 0 ? step(nanoCpus, CPU_UNIT_NANOS) : 0;
   const memoryStep = memoryBytes > 0 ? step(memoryBytes, MEMORY_UNIT_BYTES) : 0;
@@ -43,7 +43,7 @@ export function roomsFor(nanoCpus: number, memoryBytes: number): RoomMask {
   return { low, high };
 }
 
-/** The highest room of a mask that is not above `from`, or -1. */
+/** Returns the highest set bit of a 64-bit mask that is not above `from`, or -1. */
 export function highestRoom(low: number, high: number, from: number): number {
   if (from >= 32) {
     const bits = high & (-1 >>> (63 - from));

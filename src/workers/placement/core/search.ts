@@ -25,10 +25,15 @@ export class Search {
   readonly #failures: FailureLog;
   readonly #choice: Choice;
   readonly #picks = new Picks();
-  /** The last search's pool while it can continue, and the nodes' version after it. */
+  /**
+   * The last search's pool, while that search can be resumed, and the node table's version after
+   * it.
+   */
   #pool: Pool | undefined;
   #version = -1;
-  /** The last lone search's profile and pool, and the nodes' version after it. */
+  /**
+   * The state of the last `runLone`: its profile, its pool, and the node table's version after it.
+   */
   #loneProfile: CompiledProfile | undefined;
   #loneIn: Pool | undefined;
   #loneVersion = -1;
@@ -65,7 +70,8 @@ export class Search {
     while (picks.length < limit) {
       const node = root.peek();
       if (node < 0) break;
-      // Another branch has taken the ports, on a node of the same host.
+      // Another branch has just used these host ports on a node of the same host, so restart the
+      // search.
       if (!nodes.portsFree(node, profile.hostPorts)) {
         ({ root } = this.#begin(shape, { nowMs, tasks: limit - picks.length, avoided }));
         continue;
@@ -88,8 +94,9 @@ export class Search {
 
   /**
    * Picks a node for one task of a shape for which `isLone` holds. All spread branches are then
-   * equal, so it is the first eligible node. The next task with the same profile continues the
-   * walk: a node that got a task now ranks later, and one that did not fit still does not.
+   * equal, so the best node is the first in the ladder that fits. The next task with the same
+   * profile resumes the iteration: a node that got a task now ranks later, and one that did not fit
+   * still does not.
    *
    * @returns the node (see also `loneEntry` and `loneClaims`), or -1 if none fits
    */
@@ -115,17 +122,20 @@ export class Search {
     return node;
   }
 
-  /** The tally's entry that counts the last lone task. */
+  /** The tally entry that counts the task that `runLone` last placed. */
   get loneEntry(): number {
     return this.#loneEntry;
   }
 
-  /** The generic resources that the last lone task gets. */
+  /** The generic resources claimed for the task that `runLone` last placed. */
   get loneClaims(): readonly GenericClaim[] {
     return this.#loneClaims;
   }
 
-  /** Whether some node that changed since the shape was exhausted can take a task now. */
+  /**
+   * Whether any node that changed since the shape last fitted nowhere can take one of its tasks
+   * now.
+   */
   mayFit(shape: number): boolean {
     const { journal } = this.#nodes;
     const exhaustedAt = this.#shapes.exhaustedAt(shape);
@@ -170,7 +180,8 @@ export class Search {
     for (const [node, failures] of this.#failures.tainted(shape, nowMs)) {
       choice.setTaint(node, failures);
     }
-    // If every node has failed, the task still leaves the node of its last attempt.
+    // The node of the latest attempt is avoided most, so the task changes node even if all nodes
+    // have failed.
     avoided?.forEach((node, at) => choice.avoid(node, at === 0 ? 2 : 1));
     this.#addMarked(pool);
     if (pool.root instanceof Fork) pool.root.ready();
@@ -179,9 +190,9 @@ export class Search {
   }
 
   /**
-   * Continues the last search and returns its pool, if it was for the same service and profile and
-   * nothing has changed. Taints depend on the shape and the time, so a search with tainted nodes
-   * restarts.
+   * Resumes the last search and returns its pool, if it was for the same service and profile and no
+   * node has changed. Failure penalties depend on the shape and the time, so a search with tainted
+   * nodes is not resumed.
    */
   #goOn(shape: number, tasks: number): Pool | undefined {
     if (this.#pool === undefined || this.#version !== this.#nodes.version) return undefined;
@@ -200,7 +211,10 @@ export class Search {
     this.#pool = undefined;
   }
 
-  /** The pool for a lone task. The walk restarts unless nothing has changed since the last one. */
+  /**
+   * Returns the pool for `runLone`. Its iteration restarts if the profile or any node has changed
+   * since the last call.
+   */
   #lonePool(profile: CompiledProfile): Pool {
     const before = this.#loneIn;
     if (

@@ -1,4 +1,7 @@
-/** The profiles and shapes received from the main thread, as columns. */
+/**
+ * Stores the profiles (filters and preferences) and shapes (a service at one spec version) received
+ * from the main thread, in parallel arrays.
+ */
 import assert from 'node:assert/strict';
 import { grownFloat64, grownInt32, largest, valueAt } from '../../../shared/kit/columns.ts';
 import type { Profile } from '../../../shared/lanes/placement.ts';
@@ -7,15 +10,19 @@ import { compileProfile, type CompiledProfile } from './compiled-profile.ts';
 const NONE = -1;
 
 export class Shapes {
-  /** The profiles that are registered or used by a shape, each at its own place. */
+  /**
+   * The profiles that are registered or still used by a shape. An index here is called a *place*.
+   */
   readonly #profiles: (CompiledProfile | undefined)[] = [];
-  /** By place: the shapes that use the profile, plus one while it is registered. */
+  /**
+   * The reference count of each entry of `#profiles`: its shapes, plus one while it is registered.
+   */
   readonly #users: number[] = [];
   readonly #freePlaces: number[] = [];
-  /** By profile number: its place plus one; 0 for none. */
+  /** By profile number: its index in `#profiles` plus one; 0 for none. */
   #placeOf = new Int32Array(64);
   #service = new Int32Array(64);
-  /** By shape: its profile's place plus one; 0 for an unknown shape. */
+  /** By shape number: its profile's index in `#profiles` plus one; 0 for an unknown shape. */
   #profile = new Int32Array(64);
   #exhaustedAt = new Float64Array(64);
 
@@ -38,7 +45,7 @@ export class Shapes {
     this.#leave(place);
   }
 
-  /** Adds shapes, given as columns. */
+  /** Adds shapes, given as three parallel arrays. */
   add(shapes: Int32Array, services: Int32Array, profiles: Int32Array): void {
     this.#reserve(largest(shapes));
     const placeOf = this.#placeOf;
@@ -73,12 +80,12 @@ export class Shapes {
     return profile;
   }
 
-  /** The queue of the shape's waiting tasks. */
+  /** The number of the queue that holds the shape's waiting tasks. */
   queue(shape: number): number {
     return shape + 1;
   }
 
-  /** Journal position at which no node could take a task; -1 when one may. */
+  /** The journal position at which the shape's tasks last fitted no node; -1 if they may fit. */
   exhaustedAt(shape: number): number {
     return valueAt(this.#exhaustedAt, shape);
   }
@@ -111,7 +118,7 @@ export class Shapes {
     this.#exhaustedAt[shape] = NONE;
   }
 
-  /** Makes room for all shapes up to the given one at once. */
+  /** Grows the arrays to hold all shape numbers up to this one. */
   #reserve(shape: number): void {
     this.#service = grownInt32(this.#service, shape);
     this.#profile = grownInt32(this.#profile, shape);

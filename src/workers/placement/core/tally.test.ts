@@ -4,8 +4,8 @@ import { test } from 'node:test';
 import { fc } from '../../../../test/support/fast-check.ts';
 import { Tally } from './tally.ts';
 
-test('[PL61] a tally counts pairs and lists the nodes of a service', () => {
-  // Few nodes or many: both sides of the length up to which a chain is walked.
+test("[PL61] a tally counts tasks per service and node, and lists each service's nodes", () => {
+  // Use both few and many nodes, to cover the linear lookup and the hash table.
   const step = fc.tuple(fc.nat(12), fc.oneof(fc.nat(5), fc.nat(300)), fc.boolean());
   fc.assert(
     fc.property(fc.array(step, { maxLength: 400, size: 'max' }), (steps) => {
@@ -41,7 +41,7 @@ test('[PL61] a tally counts pairs and lists the nodes of a service', () => {
   );
 });
 
-test('[PL61] a tally that grows beyond any reservation removes each pair from its own service', () => {
+test('[PL61] a tally that outgrows its reserved capacity still removes each entry from the right service', () => {
   for (let reserved = 100; reserved < 300; reserved++) {
     const tally = new Tally();
     tally.reservePairs(reserved);

@@ -7,18 +7,24 @@ import { grownInt32, grownUint8, valueAt } from '../../../shared/kit/columns.ts'
 
 const NONE = -1;
 
-/** An entry: the node, then these fields. Four words, so that it never spans two cache lines. */
+/**
+ * An entry has the node number at offset 0, then the fields below. It is four words, so it never
+ * spans two cache lines.
+ */
 const ENTRY = 4;
 const COUNT = 1;
 /** Next entry of the service, or of the free list. */
 const NEXT = 2;
 const PREVIOUS = 3;
 
-/** Fields that a walk does not need, stored apart: the service, and the hash bucket link. */
+/**
+ * `#owners` has two words per entry that iteration does not need: the service, and the next entry
+ * in the hash bucket.
+ */
 const OWNER = 2;
 const NEXT_IN_BUCKET = 1;
 
-/** Length up to which a chain is walked. */
+/** A service with at most this many entries is searched linearly, without the hash table. */
 const WALKED_MAX = 8;
 
 export class Tally {
@@ -26,7 +32,7 @@ export class Tally {
   #owners = new Int32Array(64 * OWNER);
   /** The first entry of each service, plus one; 0 for none. */
   #first = new Int32Array(64);
-  /** Entries of each service. */
+  /** The number of entries of each service. */
   #length = new Int32Array(64);
   #isHashed = new Uint8Array(64);
   /** The first entry of each hash bucket, plus one. The length is a power of two. */
@@ -36,21 +42,21 @@ export class Tally {
   #live = 0;
   #free = NONE;
 
-  /** Makes room at once for all services up to the given one. */
+  /** Grows the arrays to hold all service numbers up to this one. */
   reserveServices(service: number): void {
     this.#first = grownInt32(this.#first, service);
     this.#length = grownInt32(this.#length, service);
     this.#isHashed = grownUint8(this.#isHashed, service);
   }
 
-  /** Reserves room for `count` more pairs. */
+  /** Grows the arrays to hold `count` more (service, node) pairs. */
   reservePairs(count: number): void {
     // Freed entries are reused first.
     this.#entries = grownInt32(this.#entries, (this.#live + count) * ENTRY - 1);
     this.#owners = grownInt32(this.#owners, (this.#live + count) * OWNER - 1);
   }
 
-  /** Number of pairs that have a task. */
+  /** The number of (service, node) pairs that have a task. */
   get pairs(): number {
     return this.#live;
   }
@@ -68,7 +74,7 @@ export class Tally {
     return entry;
   }
 
-  /** Counts the first task of a pair. @returns its entry */
+  /** Counts the first task of a service on a node. @returns the new entry */
   insert(service: number, node: number): number {
     this.reserveServices(service);
     const entry = this.#newEntry();
@@ -106,14 +112,14 @@ export class Tally {
     return valueAt(this.#entries, entry * ENTRY + NEXT);
   }
 
-  /** How many nodes a service has. */
+  /** The number of nodes that have a task of the service. */
   nodes(service: number): number {
     return this.#length[service] ?? 0;
   }
 
   /**
-   * Lists the nodes of a service, newest pair first; and writes for each, into a column of two words by
-   * node, the count and the entry. The list and the column must have room.
+   * Writes the service's nodes to `nodes`, newest first, and each one's task count and entry index
+   * to `counted[2 * node]` and `counted[2 * node + 1]`. Both arrays must be large enough.
    */
   list(service: number, nodes: Int32Array, counted: Int32Array): void {
     const entries = this.#entries;

@@ -13,28 +13,34 @@ import {
 import type { Picks } from './picks.ts';
 
 export const TASK = {
-  /** Not known here. */
+  /** No task has this number. */
   none: 0,
   /** Waits for a node. */
   waiting: 1,
   /** Has a preassigned node, and waits for it to fit. */
   confirming: 2,
-  /** Is on its node. */
+  /** Is assigned to a node, and holds resources there. */
   held: 3,
 } as const;
 
 const NONE = -1;
 
-/** A row: state and flags, then these fields. Four words, so that it fits in one cache line. */
+/**
+ * A row has the state and flags at offset 0, then the fields below. It is four words, so it fits in
+ * one cache line.
+ */
 const ROW = 4;
 const SHAPE = 1;
 const NODE = 2;
 /** The explainer's ID of a waiting task's last explanation; 0 for none. */
 const REPORTED = 3;
-/** An active task's tally entry. It shares the word, since no task both waits and is active. */
+/**
+ * The offset of an active task's tally entry. It shares a word with `REPORTED`, since no task is
+ * both waiting and active.
+ */
 const ENTRY = REPORTED;
 
-/** A queued task's links: next, then previous. */
+/** `#links` has two words per task: the next and the previous task in its queue. */
 const LINKS = 2;
 const PREVIOUS = 1;
 
@@ -46,14 +52,17 @@ const CHOSEN = 8;
 /** Its node was preassigned. */
 const PRESET = 16;
 
-/** A queue: first task, last task and length. Tasks are stored plus one, so 0 is none. */
+/**
+ * `#queues` has three words per queue: first task, last task and length. Task numbers are stored
+ * plus one, so 0 means none.
+ */
 const QUEUE = 3;
 const LAST = 1;
 const LENGTH = 2;
 
 export class TaskTable {
   #rows = new Int32Array(64 * ROW);
-  /** Stored apart from the rows, so that walking a queue does not load them. */
+  /** The queues' links, stored apart so that iterating over a queue does not load the rows. */
   #links = new Int32Array(64 * LINKS);
   #queues = new Int32Array(64 * QUEUE);
   /** The journal position at which a task's preassigned node was last checked; -1 for never. */
@@ -71,7 +80,7 @@ export class TaskTable {
     rows[row + REPORTED] = 0;
   }
 
-  /** Adds new tasks, given as columns. Each waits in the queue `firstQueue + shape`. */
+  /** Adds new tasks, given as parallel arrays. Each waits in the queue `firstQueue + shape`. */
   enterWaiting(tasks: Int32Array, shapes: Int32Array, firstQueue: number): void {
     const most = largest(tasks);
     const rows = this.#rowsTo(most);
@@ -140,12 +149,12 @@ export class TaskTable {
     this.#askedAt[task] = position;
   }
 
-  /** The tally's entry of an active task. */
+  /** The index of the tally entry that counts an active task. */
   entry(task: number): number {
     return this.#word(task, ENTRY);
   }
 
-  /** Puts the task on a node; `entry` is where it is counted, or -1 when it is not active. */
+  /** Puts the task on a node. `entry` is its tally entry, or -1 if the task is not active. */
   hold(task: number, node: number, entry: number): void {
     const row = task * ROW;
     const preset = (this.#rows[row] ?? 0) & PRESET;
@@ -193,7 +202,9 @@ export class TaskTable {
     queues[at + LENGTH] = valueAt(queues, at + LENGTH) - 1;
   }
 
-  /** Puts the first tasks of a queue of waiting ones on nodes, one on each; lists the tasks. */
+  /**
+   * Assigns the first tasks of a queue to the picked nodes, in order, and appends them to `held`.
+   */
   holdFirst(queue: number, picks: Picks, held: Int32List): void {
     const count = picks.length;
     const nodes = picks.nodes.values;
@@ -258,21 +269,21 @@ export class TaskTable {
     this.#rows[task * ROW] = TASK.none;
   }
 
-  /** The rows, with room up to a task. */
+  /** Returns `#rows`, grown to include this task number. */
   #rowsTo(task: number): Int32Array {
     const end = (task + 1) * ROW;
     if (end > this.#rows.length) this.#rows = grownInt32(this.#rows, end - 1);
     return this.#rows;
   }
 
-  /** The links, with room up to a task. */
+  /** Returns `#links`, grown to include this task number. */
   #linksTo(task: number): Int32Array {
     const end = (task + 1) * LINKS;
     if (end > this.#links.length) this.#links = grownInt32(this.#links, end - 1);
     return this.#links;
   }
 
-  /** The queues, up to a given one. */
+  /** Returns `#queues`, grown to include this queue number. */
   #queuesTo(queue: number): Int32Array {
     const end = (queue + 1) * QUEUE;
     if (end > this.#queues.length) this.#queues = grownInt32(this.#queues, end - 1);

@@ -1,11 +1,11 @@
-/** The list of waiting shapes against a plain array. */
+/** Compares the list of waiting shapes with a plain array. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { fc } from '../../../../test/support/fast-check.ts';
 import { Int32List } from '../../../shared/kit/columns.ts';
 import { WaitingList } from './waiting-list.ts';
 
-test('[PL64] shapes keep their order, whatever is taken, put back, dropped and added again', () => {
+test('[PL64] the waiting list keeps its order when entries are taken, put back, dropped and added again', () => {
   const step = fc.record({
     added: fc.array(fc.nat(150), { maxLength: 90 }),
     dropped: fc.array(fc.nat(150), { maxLength: 9 }),

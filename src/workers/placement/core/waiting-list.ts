@@ -9,20 +9,20 @@ const NOBODY = -1;
 const TICKETS_MAX = 0x7fffffff;
 
 export class WaitingList {
-  /** Shapes, each followed by its ticket. */
+  /** Two words per position: the shape, and the ticket that it got when it was added. */
   #places = new Int32Array(128);
   #from = 0;
   #to = 0;
-  /** The ticket of each shape that is on the list, else 0. */
+  /** By shape: its current ticket, a serial number, if it is on the list; otherwise 0. */
   #tickets = new Int32Array(64);
   #lastTicket = 0;
 
-  /** How many places there are. */
+  /** The number of positions in the list, including those of dropped shapes. */
   get length(): number {
     return this.#to - this.#from;
   }
 
-  /** The shape at a place, 0 for the first; -1 when it was dropped. */
+  /** The shape at a position (0 is the first), or -1 if it was dropped. */
   at(place: number): number {
     const at = 2 * (this.#from + place);
     const shape = valueAt(this.#places, at);
@@ -47,7 +47,9 @@ export class WaitingList {
     this.#tickets[shape] = 0;
   }
 
-  /** Replaces the first `taken` places by the given shapes, which were there and not dropped. */
+  /**
+   * Replaces the first `taken` positions with `shapes`, which must be among them and not dropped.
+   */
   putBack(taken: number, shapes: Int32List): void {
     this.#from += taken - shapes.length;
     for (let i = 0; i < shapes.length; i++) this.#put(this.#from + i, shapes.at(i));
@@ -61,7 +63,7 @@ export class WaitingList {
     this.#places[2 * place + 1] = valueAt(this.#tickets, shape);
   }
 
-  /** Makes room for `count` more places: compacts if at least half are unused, then grows. */
+  /** Makes room for `count` more positions: compacts if at least half are unused, then grows. */
   #makeRoom(count: number): void {
     if (this.#from >= this.#to >> 1) {
       this.#places.copyWithin(0, 2 * this.#from, 2 * this.#to);

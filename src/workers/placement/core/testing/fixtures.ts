@@ -1,4 +1,7 @@
-/** Nodes and profiles for tests: plain ones, of which a test names only what matters to it. */
+/**
+ * Builds nodes and profiles with default values, so that a test sets only the fields that matter to
+ * it.
+ */
 import type { NodeFacts, Profile } from '../../../../shared/lanes/placement.ts';
 import type { ConstraintSubject } from '../../../../shared/model/placement/constraints.ts';
 
@@ -7,7 +10,7 @@ type SubjectInit = Partial<Omit<ConstraintSubject, 'labels' | 'engineLabels'>> &
   readonly engineLabels?: Record<string, string>;
 };
 
-/** A ready Linux node with 4 processors and 8 GiB. */
+/** A ready Linux node with 4 CPUs and 8 GiB of memory. */
 export function nodeFacts(
   init: Partial<Omit<NodeFacts, 'subject'>> = {},
   { labels, engineLabels, ...subject }: SubjectInit = {},
@@ -34,7 +37,7 @@ export function nodeFacts(
   };
 }
 
-/** A profile that asks for nothing. */
+/** A profile with no reservations, constraints or preferences. */
 export function profile(init: Partial<Profile> = {}): Profile {
   return {
     constraints: [],

@@ -1,6 +1,6 @@
 /**
- * The placement rules said in the slowest and most obvious way: plain objects, every node looked at
- * for every task. Tests hold the engine against it.
+ * A brute-force reference implementation of the placement rules: it uses plain objects, and
+ * examines every node for every task. Tests compare the scheduler's decisions with it.
  */
 import type { GenericClaim, NodeFacts, Profile } from '../../../../shared/lanes/placement.ts';
 import type { FILTERS } from '../filters.ts';
@@ -34,7 +34,7 @@ export type OracleDecision = {
 export class Oracle {
   readonly nodes = new Map<number, NodeFacts>();
   readonly shapes = new Map<number, OracleShape>();
-  /** In the order in which the tasks came. */
+  /** All tasks by number, in arrival order. */
   readonly tasks = new Map<number, OracleTask>();
   #waitingShapes: number[] = [];
   #failures: { shape: number; node: number; atMs: number }[] = [];
@@ -73,7 +73,7 @@ export class Oracle {
     else this.place(task, shape.number);
   }
 
-  /** Decides as `Placer.turn` does. */
+  /** Runs one scheduling pass, like `Placer.turn`. */
   turn(nowMs: number, limit = Infinity): OracleDecision[] {
     const decisions: OracleDecision[] = [];
     for (const task of this.tasks.values()) {
@@ -99,7 +99,7 @@ export class Oracle {
     );
   }
 
-  /** How many nodes each filter refuses for one more task. */
+  /** For each filter, how many nodes it rejects for one more task of the shape. */
   counts(shape: OracleShape): Map<FilterName, number> {
     const counts = new Map<FilterName, number>();
     for (const node of this.nodes.keys()) {
@@ -140,7 +140,7 @@ export class Oracle {
     return this.#on(node).filter((task) => task.active).length;
   }
 
-  /** What is left of processor time and memory on a node. */
+  /** The node's unreserved CPU and memory. */
   free(node: number): { nanoCpus: number; memoryBytes: number } {
     const facts = this.nodes.get(node);
     const free = { nanoCpus: facts?.nanoCpus ?? 0, memoryBytes: facts?.memoryBytes ?? 0 };
@@ -151,7 +151,9 @@ export class Oracle {
     return free;
   }
 
-  /** Free names of a kind on a node, or how many where it offers no names. */
+  /**
+   * The node's free generic resources of one kind: their names, if they have any, and their count.
+   */
   freeGeneric(node: number, kind: string): { names: readonly string[]; count: number } {
     const offer = this.nodes.get(node)?.generic.find((offered) => offered.kind === kind);
     const held = this.#on(node)
@@ -279,7 +281,10 @@ export class Oracle {
     );
   }
 
-  /** Larger for a node with more room: processor time first, in steps of two. */
+  /**
+   * The node's free-resource bucket: larger for more free CPU, then memory, in steps of a factor of
+   * two.
+   */
   #room(node: number): number {
     const free = this.free(node);
     return step(free.nanoCpus, 250e6) * 8 + step(free.memoryBytes, 2 ** 28);
