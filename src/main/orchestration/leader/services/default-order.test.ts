@@ -49,13 +49,13 @@ async function overlaps({
   return hasStarted;
 }
 
-test('[BIND19] start-first is ignored for a task with a write-ahead log of its own', async () => {
+test("[BIND19] start-first is ignored if a task's SQLite write-ahead log is not in a shared mount", async () => {
   assert.equal(await overlaps({}), false);
   for (const variant of [{ usesWal: false }, { access: 'ro' }, { directory: '/data' }])
     assert.equal(await overlaps(variant), true, JSON.stringify(variant));
 });
 
-test('[BIND19] a file that is named like a database stops first before WAL mode is reported', async () => {
+test('[BIND19] a service that mounts a file named like a database is updated stop-first, even before WAL mode is reported', async () => {
   const database = { name: 'app.db', usesWal: false };
   assert.equal(await overlaps(database), false);
   assert.equal(await overlaps({ ...database, name: 'db.sqlite3' }), false);

@@ -1,4 +1,7 @@
-/** The rules of a slot that its service's spec does not show: the facts that decide its order (SVC70, BIND19), and its image's volumes (ANON8). */
+/**
+ * Adjusts a service's rules for one slot, using facts that its spec does not show: those that
+ * decide the update order (SVC70, BIND19), and its image's volumes (ANON8).
+ */
 import { hasComposeDefaults } from '../../../../shared/model/compose-defaults.ts';
 import { claimantOfSlot, specDataUses } from '../../../../shared/model/data/data.ts';
 import { isSameContainer } from '../../../../shared/model/data/node-data.ts';
@@ -37,7 +40,8 @@ function orderFactsOf(view: View, service: Service, rows: readonly TaskRow[]): O
     ...reportedDataOf(view, claimant),
     imageVolumes: [...imageVolumes, ...written],
   };
-  // Another container gets new anonymous volumes. So does a watched one, in place of those without data.
+  // The new task reuses all anonymous volumes only if its container is unchanged and the old task's
+  // volumes are not being watched for writes. Otherwise it reuses only those that have data.
   const takesAll = wanted.every(
     (row) => !isWatched(view, row) && isSameContainer(row.shared().spec, task),
   );
@@ -53,13 +57,19 @@ function orderFactsOf(view: View, service: Service, rows: readonly TaskRow[]): O
   };
 }
 
-/** Whether the new task needs the old one's ports on the host's network, or takes over data that only one may write to. */
+/**
+ * Whether the old task must stop first: both would use the same ports on the host network, or the
+ * same single-writer data.
+ */
 export function mustStopFirst(view: View, service: Service, rows: readonly TaskRow[]): boolean {
   const facts = orderFactsOf(view, service, rows);
   return facts.isOnHostNetwork === true || exclusiveDataOf(service.spec, facts) !== undefined;
 }
 
-/** Whether the slot's new task has no node, and would fit on that of an old one that has stopped. */
+/**
+ * Whether the slot's new task fits no node, but would fit the old task's node once that task has
+ * stopped.
+ */
 function fitsOnlyInstead(view: View, rows: readonly TaskRow[]): boolean {
   const blockage = blockageOf(rows, ({ nodeId }) => view.nodes.get(nodeId));
   if (blockage?.lacks !== 'room beside the old task') return false;
@@ -70,7 +80,7 @@ function fitsOnlyInstead(view: View, rows: readonly TaskRow[]): boolean {
   });
 }
 
-/** For a slot that would start first by its spec. */
+/** Whether a slot whose spec says start-first must be updated stop-first anyway. */
 function stopsFirst(
   view: View,
   service: Service,
@@ -78,7 +88,7 @@ function stopsFirst(
   rows: readonly TaskRow[],
 ): boolean {
   const [{ spec }, config] = [service, configOf(service)];
-  // Two tasks would each keep their own log of one database, and so lose rows.
+  // Two tasks would each keep their own write-ahead log of the same database, and so lose rows.
   if (writesData && rows.some((row) => privateLogsOf(row).length > 0)) return true;
   if (!startsFirstByDefault(spec, config)) return stopCauseOf(spec, config, {}) !== undefined;
   return (

@@ -1,4 +1,7 @@
-/** Services of Compose files without `restart`, under the real controllers in virtual time. */
+/**
+ * Tests the default restart policy of Compose services without `restart`, with the real controllers
+ * in virtual time.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { TEST_SEED } from '../../../../../test/support/seed.ts';
@@ -29,7 +32,7 @@ async function deploy(fleet: Fleet, image: string, spec = specWith(), ms = 20_00
   await fleet.pass(ms);
 }
 
-test('[MNG13] a finished task outlasts drains, lost nodes, leaders and changes beside its spec', async () => {
+test('[MNG13] a finished task is not run again after drains, lost nodes, leader changes, or changes of placement or credentials', async () => {
   const fleet = new Fleet(TEST_SEED);
   const random = new Random(TEST_SEED);
   await deploy(fleet, 'done 100');
@@ -76,10 +79,10 @@ test('[MNG10] a running task is replaced after a drain and the loss of its node'
   assert.deepEqual([fleet.running(), fleet.created], [1, 3], fleet.print());
 });
 
-test('[MNG14] exit code 0 repairs a service that kept failing, but not a server', async () => {
+test('[MNG14] exit code 0 completes the update of a service that kept failing, but fails that of a server', async () => {
   const endpoint = { ports: [{ targetPort: 80, publishedPort: 80 }] };
   for (const [image, spec, afterMs, expected] of [
-    // During the second attempt, and between two attempts.
+    // Update during the second attempt (9.5 s), and between two attempts (13 s).
     ['crash 3000', specWith(), 9500, COMPLETED],
     ['crash 3000', specWith(), 13_000, COMPLETED],
     ['crash 3000', { ...specWith(), endpoint }, 13_000, ROLLBACK_PAUSED],

@@ -1,9 +1,10 @@
 /**
- * Fills slots with tasks that already have their node and addresses (SVC82 to SVC86). That
- * saves two of a task's four writes, and lets each node get its tasks in one message.
+ * Creates tasks that already have their node and addresses (SVC82 to SVC86). That saves two of a
+ * task's four writes, and lets each node get its tasks in one message.
  *
- * Slots are filled in waves. The drafts of a wave go to both threads at once, and are written node
- * by node when both have answered. A slot whose draft is not usable is returned to the caller.
+ * Slots are filled in batches, called *waves*. Each slot gets a *draft*: a task that is not stored
+ * yet. A wave's drafts go to the placement and allocator threads at once, and are written node by
+ * node when both have answered. A slot whose draft is not usable is returned to the caller.
  */
 import { deepEqual } from '../../../../shared/kit/deep-equal.ts';
 import {
@@ -34,16 +35,19 @@ import { DRAFTS_KEY } from './keys.ts';
 import { WaveQueue } from './wave-queue.ts';
 
 export const DRAFTS = {
-  /** Drafts made before yielding. */
+  /** How many drafts are created before yielding to the event loop. */
   atOnce: 1000,
   perWave: 20_000,
-  /** A wave of at most this many drafts waits for no other wave. */
+  /** A batch of at most this many drafts skips the queue of larger batches. */
   few: 10,
-  /** Larger waves wait while this many drafts are open, and their writes while this many tasks are uncommitted. */
+  /**
+   * Larger batches wait while this many drafts are open, and their writes wait while this many
+   * tasks are uncommitted.
+   */
   max: 4000,
-  /** How long a wave waits for the threads. */
+  /** How long a batch of drafts waits for the placement and allocator threads. */
   timeoutMs: 2000,
-  /** After a timeout, no drafts are made for this long. */
+  /** After a timeout, early placement is disabled for this long. */
   pauseMs: 10_000,
 };
 
@@ -53,7 +57,7 @@ export type Fill = {
   readonly service: Service;
   /** The desired state of a task that is created now. */
   readonly desired: () => TaskState;
-  /** Whether the service still has this spec. */
+  /** Whether the service's spec is unchanged since the request. */
   readonly isCurrent: () => boolean;
   readonly enqueue: Enqueue;
   /** The labels of a task that is created in the slot now; undefined if the slot no longer needs one. */
@@ -66,7 +70,7 @@ type Wave = Fill & {
   readonly addresses: AddressReservation | undefined;
   readonly reservations: readonly Reservation[];
   readonly drafts: Draft[];
-  /** The drafts of each write. */
+  /** The drafts that were written as tasks, grouped by write. */
   readonly written: (readonly Draft[])[];
 };
 
@@ -87,7 +91,7 @@ export class EarlyPlacement {
     this.#queue = new WaveQueue(limits.max);
   }
 
-  /** Whether the service may have drafts now. */
+  /** Whether the service's tasks may be placed before they are created. */
   accepts(service: Service): boolean {
     const fill = { service, desired: () => TaskState.READY };
     return this.#mayDraft(this.#leading.store.head((head) => this.#modelOf(head, fill)));
@@ -97,7 +101,7 @@ export class EarlyPlacement {
     return this.#nowMs >= this.#pausedUntilMs && this.#reservers.placement.canReserve(model);
   }
 
-  /** @returns the slots that got no task */
+  /** Creates placed tasks in these slots, batch by batch. @returns the slots that got no task */
   *place(fill: Fill, all: Iterable<number>): Part<Iterable<number>> {
     const { perWave, few } = this.#limits;
     const rest = Iterator.from(all);
@@ -111,7 +115,12 @@ export class EarlyPlacement {
     }
   }
 
-  /** Tries again as long as that is promising. @returns the slots that got no task */
+  /**
+   * Places one batch, and retries the remaining slots if a thread was replaced or most drafts were
+   * used.
+   *
+   * @returns the slots that got no task
+   */
   *#placeWave(fill: Fill, all: readonly number[]): Part<readonly number[]> {
     const deadlineMs = this.#nowMs + this.#limits.timeoutMs;
     let slots = all;
@@ -176,7 +185,11 @@ export class EarlyPlacement {
     return { ...taskTemplate(service, cluster, desired(), timestamp), status };
   }
 
-  /** @returns the slots that got no task */
+  /**
+   * Makes a draft for each slot, waits for the threads, and writes the tasks.
+   *
+   * @returns the slots that got no task
+   */
   *#run(wave: Wave, slots: readonly number[], deadlineMs: number): Part<number[]> {
     const { env } = this.#leading;
     const { atOnce } = this.#limits;
@@ -194,7 +207,7 @@ export class EarlyPlacement {
       if (wave.isCurrent()) yield* this.#await(wave, deadlineMs);
       yield* this.#write(wave);
     } finally {
-      // Also after a failed write, and at the end of the term.
+      // Release the unused reservations, also after a failed write or the loss of leadership.
       unused = this.#unusedOf(wave);
       for (const reservation of wave.reservations) reservation.end(unused);
     }
@@ -226,7 +239,8 @@ export class EarlyPlacement {
   *#write(wave: Wave): Part {
     const { addresses } = wave;
     const networkIds = wave.drafts.find(({ grant }) => grant !== undefined)?.grant?.networkIds;
-    // The networks differ only if the ingress network was replaced between two answers.
+    // Drafts have different networks only if the ingress network was replaced between two of the
+    // allocator's answers.
     const isAllocated = ({ grant }: Draft): boolean =>
       addresses === undefined || (grant !== undefined && deepEqual(grant.networkIds, networkIds));
     const usable = wave.drafts.filter((draft) => draft.nodeId !== '' && isAllocated(draft));
@@ -256,7 +270,7 @@ export class EarlyPlacement {
     }
   }
 
-  /** Whether a write of another service would wait long for its commit. */
+  /** Whether so many new tasks are uncommitted that another service's write would wait long. */
   #isLogBehind(): boolean {
     const { store } = this.#leading;
     return store.head(taskCount) - store.view(taskCount) >= this.#limits.max;
@@ -274,7 +288,9 @@ export class EarlyPlacement {
     }
   }
 
-  /** The drafts that are not tasks. A write may have been rejected, so the head decides. */
+  /**
+   * The drafts that did not become tasks. A write may have been rejected, so this checks the store.
+   */
   #unusedOf({ drafts, written }: Wave): readonly Draft[] {
     const created = this.#leading.store.head((head) =>
       written.filter((piece) => piece.some(({ id }) => head.tasks.get(id) !== undefined)),
@@ -307,7 +323,7 @@ function create(tx: Transaction, wave: Wave, template: Task, piece: readonly Dra
   const drafts = wave.nodes.claim(tx, piece);
   if (drafts.length === 0) return;
   const networkIds = drafts[0]?.grant?.networkIds ?? [];
-  // A node-local network has no addresses, and no place in the grant.
+  // A node-local network has no addresses, so the allocator's grant does not list it (index -1).
   const places = template.networks.map(({ network }) => networkIds.indexOf(network?.id ?? ''));
   const rows = drafts.map(({ id, slot, nodeId, grant }): NewTask => {
     const addresses = places.map((place) => addressesIn(grant?.addresses[place] ?? ''));
@@ -320,7 +336,7 @@ function create(tx: Transaction, wave: Wave, template: Task, piece: readonly Dra
 const chain = (...parts: Iterable<number>[]): Iterable<number> =>
   parts.values().flatMap((part) => part);
 
-/** Unlike `Iterator.take`, this leaves the iterator open. */
+/** Takes up to `count` values. Unlike `Iterator.take`, this leaves the iterator open. */
 function takeFrom(iterator: Iterator<number>, count: number): number[] {
   const taken: number[] = [];
   while (taken.length < count) {

@@ -1,4 +1,6 @@
-/** What goes wrong in clusters, and what is to come of it. */
+/**
+ * Tests how restarts and updates handle failing tasks, lost nodes, full nodes and leader changes.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { durationOf } from '../../../../shared/model/time.ts';
@@ -44,7 +46,7 @@ async function running(image: string, spec: Init<ServiceSpec>, nodes = 3): Promi
   return fleet;
 }
 
-test('[SVC114] what can’t be prepared is tried once a delay, and less often with time', async () => {
+test('[SVC114] a task that cannot be prepared is retried with exponential backoff', async () => {
   const fleet = await running('reject', replicas(1));
   await fleet.pass(290_000);
   assert.ok(fleet.created >= 6 && fleet.created <= 9, `${fleet.created} tasks in five minutes`);
@@ -88,7 +90,7 @@ test('[SVC7] start-first updates complete, whatever the mode and the number of t
   }
 });
 
-test('[SVC8] a start-first update that is rolled back leaves what ran before', async () => {
+test('[SVC8] rolling back a start-first update leaves the old tasks running', async () => {
   const order = { parallelism: 1, order: START_FIRST };
   const spec = { ...replicas(2), update: { ...order, failureAction: ROLLBACK }, rollback: order };
   const fleet = await running('a', spec);
@@ -99,7 +101,7 @@ test('[SVC8] a start-first update that is rolled back leaves what ran before', a
   assert.ok(fleet.created <= 5, `${fleet.created} tasks`);
 });
 
-test('[SVC112] an update starts what had ended for good', async () => {
+test('[SVC112] an update starts new tasks in slots whose old task had ended permanently', async () => {
   for (const mode of [replicas(2), everywhere]) {
     for (const [image, policy] of [
       ['crash 100', restart(NONE)],
@@ -129,7 +131,7 @@ test('[SVC7] with start-first the old tasks stay while the new ones fail', async
   assert.equal(fleet.service?.updateStatus?.message, 'update completed; 2 of 2 tasks failed');
 });
 
-test('[SVC7] a new task that runs for a moment costs the old one nothing', async () => {
+test('[SVC7] with start-first, the old task keeps running if the new one crashes soon after it starts', async () => {
   const update = { parallelism: 1, order: START_FIRST };
   const fleet = await running('a', { ...replicas(1), update });
   void fleet.apply('crash 1000', { ...replicas(1), update });
@@ -140,7 +142,7 @@ test('[SVC7] a new task that runs for a moment costs the old one nothing', async
   assert.equal(stateOf(fleet), PAUSED);
 });
 
-test('[SVC9] a paused node keeps its task through an update, holds nobody up, and is updated when it is active', async () => {
+test('[SVC9] a paused node keeps its task without blocking the update, and is updated once it is active again', async () => {
   const fleet = await running('a', everywhere);
   fleet.setNode('n1', READY, PAUSE);
   void fleet.apply('b', everywhere);
@@ -153,7 +155,7 @@ test('[SVC9] a paused node keeps its task through an update, holds nobody up, an
   assert.equal(fleet.running('b'), 3, fleet.print());
 });
 
-test('[SVC8] a rollback to what fails too comes to an end', async () => {
+test('[SVC8] a rollback completes even if the previous version fails too', async () => {
   const spec = {
     ...replicas(2),
     ...restart(NONE),
@@ -167,7 +169,7 @@ test('[SVC8] a rollback to what fails too comes to an end', async () => {
   assert.ok(fleet.created <= 8, `${fleet.created} tasks`);
 });
 
-test('[SVC23] new slots that find no node hold no update up, though they take the room that old ones leave', async () => {
+test('[SVC23] added replicas that find no node do not block an update, even if they take the capacity that old tasks free', async () => {
   const fleet = new Fleet();
   fleet.roomPerNode = 1;
   void fleet.apply('a', replicas(2));
@@ -179,7 +181,7 @@ test('[SVC23] new slots that find no node hold no update up, though they take th
   assert.equal(stateOf(fleet), COMPLETED, fleet.print());
 });
 
-test('[SVC23] a service that has never had room for all its tasks is updated as far as it has', async () => {
+test('[SVC23] an update completes for a service that never had capacity for all its replicas', async () => {
   const fleet = new Fleet();
   fleet.roomPerNode = 1;
   void fleet.apply('a', replicas(5));
@@ -191,7 +193,7 @@ test('[SVC23] a service that has never had room for all its tasks is updated as 
   assert.equal(stateOf(fleet), COMPLETED, fleet.print());
 });
 
-test('[SVC23] an update whose tasks no node can take costs no more than its permits', async () => {
+test('[SVC23] an update whose new tasks fit no node stops no more old tasks than its parallelism', async () => {
   const fleet = await running('a', replicas(3));
   fleet.roomPerNode = 0;
   void fleet.apply('b', replicas(5));
@@ -203,7 +205,7 @@ test('[SVC23] an update whose tasks no node can take costs no more than its perm
   assert.equal(fleet.running('a'), 2, fleet.print());
 });
 
-test('[SVC5] an update that goes on when tasks fail tries each slot once, without their delays', async () => {
+test('[SVC5] with the failure action continue, an update tries each slot once and does not wait for restart delays', async () => {
   const spec = {
     ...replicas(4),
     ...restart(ANY, 60_000),
@@ -216,7 +218,7 @@ test('[SVC5] an update that goes on when tasks fail tries each slot once, withou
   assert.equal(fleet.service?.updateStatus?.message, 'update completed; 4 of 4 tasks failed');
 });
 
-test('[SVC6] a slot fails once, however often its task is tried again', async () => {
+test('[SVC6] a slot counts as one failure, however often its new task is restarted', async () => {
   const spec = {
     ...replicas(4),
     ...restart(ANY, 1000),
@@ -241,7 +243,7 @@ test('[SVC6] a slot fails once, however often its task is tried again', async ()
   assert.equal(fleet.service?.updateStatus?.message, 'update completed; 1 of 4 tasks failed');
 });
 
-test('[SVC5] the update’s delay is kept from the first slot on', async () => {
+test('[SVC5] the update delay applies after every slot, including the first', async () => {
   const update = { parallelism: 1, order: START_FIRST, delay: durationOf(20_000) };
   const fleet = await running('a', { ...replicas(3), update });
   void fleet.apply('b', { ...replicas(3), update });
@@ -257,7 +259,7 @@ test('[SVC5] the update’s delay is kept from the first slot on', async () => {
   assert.equal(stateOf(fleet), COMPLETED);
 });
 
-test('[SVC111] what is to run once is not started elsewhere when its node is lost', async () => {
+test('[SVC111] with the restart condition none, a task is not replaced when its node is lost or drained', async () => {
   for (const [state, availability] of [
     [READY, DRAIN],
     [DOWN, ACTIVE],
@@ -275,7 +277,7 @@ test('[SVC111] what is to run once is not started elsewhere when its node is los
   }
 });
 
-test('[SVC111] a node that comes back is a new place for what is to run once everywhere', async () => {
+test('[SVC111] with the restart condition none, a global service gets a new task on a node that returns from a drain', async () => {
   const fleet = await running('a', { ...everywhere, ...restart(NONE) });
   fleet.setNode('n1', READY, DRAIN);
   await fleet.pass(10_000);
@@ -285,7 +287,7 @@ test('[SVC111] a node that comes back is a new place for what is to run once eve
   assert.equal(fleet.running(), 3, fleet.print());
 });
 
-test('[SVC3] drains use up no attempts', async () => {
+test('[SVC3] tasks that a drain replaces do not count against max_attempts', async () => {
   const fleet = await running('a', { ...replicas(1), ...restart(ANY, 1000, 2) });
   const fail = async (): Promise<void> => {
     fleet.endTask(fleet.wanted[0] ?? '', TaskState.FAILED);
@@ -306,14 +308,14 @@ test('[SVC3] drains use up no attempts', async () => {
   assert.equal(fleet.running(), 0, fleet.print());
 });
 
-test('[SVC110] [SVC113] the tasks of a lost node run elsewhere at once', async () => {
+test('[SVC110] [SVC113] the tasks of a lost node are replaced on other nodes at once', async () => {
   const fleet = await running('a', replicas(3));
   fleet.setNode('n1', DOWN, ACTIVE);
   await fleet.pass(500);
   assert.equal(fleet.running(), 3, fleet.print());
 });
 
-/** One replica on n1 that never stops, and has five minutes to do so. */
+/** Runs one replica on n1 with a grace period of five minutes. It ignores the order to stop. */
 async function slowToStop(): Promise<Fleet> {
   const value = { image: 'a', stopGracePeriod: durationOf(300_000) };
   const task = { runtime: { case: 'container', value } } as const;
@@ -346,7 +348,7 @@ test("[SVC113] the wait for a grace period ends when the old task's node is down
   assert.equal(fleet.running('b'), 1, fleet.print());
 });
 
-test('[SVC4] what has run once does not run again when its history is not kept and a label changes', async () => {
+test('[SVC4] a completed task is not run again after a label change, even with a task history limit of 0', async () => {
   const fleet = await running('done 100', { ...replicas(1), ...restart(ON_FAILURE) });
   await fleet.write((tx) => {
     const cluster = tx.clusters.get('cluster');
@@ -361,7 +363,7 @@ test('[SVC4] what has run once does not run again when its history is not kept a
   assert.equal(fleet.created, 1, fleet.print());
 });
 
-test('[SVC22] an old task that waits for its restart starts while its slot waits for the update', async () => {
+test('[SVC22] an old task that waits for its restart is started if the update has not reached its slot', async () => {
   const delay = durationOf(60_000);
   for (const [image, state, runs] of [
     ['b', UPDATING, 3],
@@ -388,7 +390,7 @@ test('[SVC22] with start-first an old task that does not run is not kept beside 
   assert.equal(stateOf(fleet), COMPLETED);
 });
 
-test('[SVC4] all attempts of a new task are kept while an old one runs beside it, so that a new leader makes no more', async () => {
+test('[SVC4] failed attempts are kept in the history while the old task runs, so a new leader respects max_attempts', async () => {
   const spec = { ...replicas(1), update: { order: START_FIRST, failureAction: CONTINUE } };
   const fleet = await running('a', spec);
   void fleet.apply('reject', { ...spec, ...restart(ANY, 1000, 2) });
@@ -401,7 +403,7 @@ test('[SVC4] all attempts of a new task are kept while an old one runs beside it
   assert.equal(fleet.created, created, fleet.print());
 });
 
-test('[SVC18] an update ends though what is to run once was taken from its node before it ran', async () => {
+test('[SVC18] an update completes if a new task with the restart condition none is drained before it runs', async () => {
   const spec = { ...replicas(1), ...restart(NONE), update: { parallelism: 1 } };
   const fleet = await running('a', spec, 1);
   void fleet.apply('b', spec);
@@ -421,7 +423,7 @@ async function keepNoHistory(fleet: Fleet): Promise<void> {
   await fleet.pass(1000);
 }
 
-test('[SVC10] a new leader keeps the delay after a slot whose old task is deleted', async () => {
+test("[SVC10] a new leader observes the update delay even if the updated slot's old task was deleted", async () => {
   const spec = { ...replicas(2), update: { parallelism: 1, delay: durationOf(60_000) } };
   const fleet = await running('a', spec);
   await keepNoHistory(fleet);
@@ -435,7 +437,7 @@ test('[SVC10] a new leader keeps the delay after a slot whose old task is delete
   assert.equal(fleet.running('b'), 2, fleet.print());
 });
 
-test('[SVC10] a new leader keeps the delay after a node that has gone meanwhile', async () => {
+test('[SVC10] a new leader observes the update delay even if the updated node was since drained, paused or lost', async () => {
   for (const [state, availability] of [
     [READY, DRAIN],
     [READY, PAUSE],
@@ -459,7 +461,7 @@ test('[SVC10] a new leader keeps the delay after a node that has gone meanwhile'
   }
 });
 
-test('[SVC115] a slot that never had the other version is no part of the update', async () => {
+test('[SVC115] a failure in a slot that never ran another version does not fail the update', async () => {
   const slowly = { parallelism: 1, delay: durationOf(60_000) };
   const spec = { ...replicas(2), ...restart(ANY, 0), update: slowly };
   const fleet = await running('a', spec);
@@ -476,7 +478,7 @@ test('[SVC115] a slot that never had the other version is no part of the update'
   assert.deepEqual([stateOf(fleet), fleet.running('a')], [COMPLETED, 2], fleet.print());
 });
 
-test('[SVC115] a slot that comes to the new version by a restart is watched, with no history too', async () => {
+test('[SVC115] an update monitors a slot that gets the new version through a restart, even without task history', async () => {
   const update = { parallelism: 1, delay: durationOf(600_000) };
   const spec = { ...replicas(2), ...restart(ANY, 0), update };
   const fleet = await running('a', spec);
@@ -492,7 +494,7 @@ test('[SVC115] a slot that comes to the new version by a restart is watched, wit
   assert.equal(stateOf(fleet), PAUSED, fleet.print());
 });
 
-test('[SVC4] the task that another has waited behind goes once that runs', async () => {
+test('[SVC4] a failed task is deleted from the history once its replacement runs', async () => {
   const fleet = await running('a', replicas(1));
   await keepNoHistory(fleet);
   fleet.endTask(fleet.wanted[0] ?? '', TaskState.FAILED);
@@ -504,7 +506,7 @@ test('[SVC4] the task that another has waited behind goes once that runs', async
   );
 });
 
-test('[SVC16] a paused node keeps its task when the order changes while a new one waits beside it', async () => {
+test('[SVC16] a paused node keeps its old task if the update order changes while a new task is pending', async () => {
   const fleet = await running('a', everywhere, 1);
   fleet.roomPerNode = 1;
   void fleet.apply('b', { ...everywhere, update: { order: START_FIRST } });
@@ -518,7 +520,7 @@ test('[SVC16] a paused node keeps its task when the order changes while a new on
   assert.deepEqual([fleet.running('a'), fleet.running('b')], [0, 1], fleet.print());
 });
 
-test('[SVC2] the restart delay holds when a node that was away tells of one attempt more', async () => {
+test('[SVC2] the restart delay still applies when a returning node reports one more failed attempt', async () => {
   const fleet = await running('a', { ...replicas(1), ...restart(ANY, 60_000, 1) }, 2);
   const [first = ''] = fleet.wanted;
   const nodeId = fleet.store.view((view) => view.tasks.get(first)?.nodeId ?? '');
@@ -532,7 +534,7 @@ test('[SVC2] the restart delay holds when a node that was away tells of one atte
   assert.equal(fleet.running(), 0, fleet.print());
 });
 
-test('[SVC23] a node that never had room for its task of a global service holds no update up', async () => {
+test('[SVC23] a node that never had capacity for its global task does not block an update', async () => {
   const fleet = new Fleet();
   fleet.fullNodes.add('n1').add('n2');
   void fleet.apply('a', everywhere);
@@ -543,7 +545,7 @@ test('[SVC23] a node that never had room for its task of a global service holds 
   assert.equal(stateOf(fleet), COMPLETED, fleet.print());
 });
 
-test('[SVC117] what has run once and does so again has not failed, however soon it ends', async () => {
+test('[SVC117] a new task that exits successfully does not fail the update if the old task had completed too', async () => {
   for (const condition of [NONE, ON_FAILURE]) {
     for (const order of [STOP_FIRST, START_FIRST]) {
       const update = { parallelism: 1, order, failureAction: ROLLBACK };
@@ -557,7 +559,7 @@ test('[SVC117] what has run once and does so again has not failed, however soon 
   }
 });
 
-test('[SVC117] what takes the place of a running task and quits at once has failed, also with code 0', async () => {
+test('[SVC117] a new task that replaces a running one and exits at once fails the update, even with exit code 0', async () => {
   for (const condition of [ANY, ON_FAILURE]) {
     const spec = { ...replicas(1), ...restart(condition) };
     const fleet = await running('a', spec);
@@ -567,7 +569,10 @@ test('[SVC117] what takes the place of a running task and quits at once has fail
   }
 });
 
-/** Nobody leads from half a second after an update began; a minute later its node tells what has become of the task. */
+/**
+ * Starts an update, and removes the leader half a second later. After a minute a new leader takes
+ * over, and the node reports whether the new task has failed.
+ */
 async function updateInOutage(
   order: UpdateConfigUpdateOrder,
   failsAfterMs: number | undefined,
@@ -592,7 +597,7 @@ async function updateInOutage(
   return fleet;
 }
 
-test('[SVC25] a task that failed while nobody led is not proven by the silence', async () => {
+test('[SVC25] a task that failed while there was no leader does not pass the monitor period', async () => {
   for (const order of [STOP_FIRST, START_FIRST]) {
     const fleet = await updateInOutage(order, 3000);
     assert.equal(stateOf(fleet), ROLLBACK_COMPLETED, fleet.print());
@@ -602,7 +607,7 @@ test('[SVC25] a task that failed while nobody led is not proven by the silence',
   }
 });
 
-test('[SVC25] one that ran for its monitor time meanwhile is, once its node is back', async () => {
+test('[SVC25] a task that ran for the monitor period while there was no leader passes once its node has reconnected', async () => {
   for (const order of [STOP_FIRST, START_FIRST]) {
     for (const failsAfterMs of [undefined, 30_000]) {
       const fleet = await updateInOutage(order, failsAfterMs);
@@ -612,12 +617,12 @@ test('[SVC25] one that ran for its monitor time meanwhile is, once its node is b
   }
 });
 
-test('[SVC114] the pause grows to a minute however short the history is', async () => {
+test('[SVC114] the retry backoff grows to a minute even without task history', async () => {
   const fleet = new Fleet();
   await keepNoHistory(fleet);
   void fleet.apply('reject', { ...replicas(1), ...restart(ANY, 0) });
   await fleet.pass(600_000);
-  // Seven pauses take 63.5 s.
+  // The first seven backoffs take 63.5 s in total, and each later one a minute.
   assert.equal(fleet.created, 16, fleet.print());
   void fleet.apply('a', replicas(1));
   await fleet.pass(10_000);
@@ -628,7 +633,7 @@ test('[SVC114] the pause grows to a minute however short the history is', async 
   );
 });
 
-test('[SVC6] a task that never ran has failed, however long its pull or its health check took', async () => {
+test('[SVC6] a task that never ran fails the update, however long its pull or health check took', async () => {
   for (const state of [TaskState.FAILED, TaskState.REJECTED]) {
     const spec = { ...replicas(2), update: { parallelism: 1, failureAction: ROLLBACK } };
     const fleet = await running('a', spec);
@@ -642,7 +647,7 @@ test('[SVC6] a task that never ran has failed, however long its pull or its heal
   }
 });
 
-test('[SVC115] a version that was rolled back is tried and watched anew when it comes again', async () => {
+test('[SVC115] a version that was rolled back is started and monitored again when it is redeployed', async () => {
   for (const condition of [ANY, NONE]) {
     const update = { order: START_FIRST, failureAction: ROLLBACK };
     const spec = {
@@ -662,7 +667,7 @@ test('[SVC115] a version that was rolled back is tried and watched anew when it 
   }
 });
 
-test('[SVC117] what is to run once is repaired while it waits for its restart', async () => {
+test('[SVC117] an update to a task that completes succeeds if the old task was waiting for its restart', async () => {
   const spec = { ...replicas(1), ...restart(ON_FAILURE, 60_000) };
   const fleet = await running('crash 100', spec);
   void fleet.apply('done 100', spec);
@@ -686,7 +691,7 @@ test('[SVC10] a new leader knows that a task failed before it was healthy', asyn
   assert.equal(fleet.service?.updateStatus?.message, 'update completed; 1 of 2 tasks failed');
 });
 
-test('[SVC6] a slot has failed in which the old task stays for good, since the new one was lost', async () => {
+test('[SVC6] a start-first update fails if the new task loses its node and is not restarted', async () => {
   const spec = { ...replicas(1), ...restart(NONE), update: { order: START_FIRST } };
   const fleet = await running('a', spec, 2);
   void fleet.apply('late 30000', spec);
@@ -696,7 +701,7 @@ test('[SVC6] a slot has failed in which the old task stays for good, since the n
   assert.deepEqual([stateOf(fleet), fleet.running('a')], [PAUSED, 1], fleet.print());
 });
 
-test('[SVC12] scaling down removes what has ended before what runs, wherever that is', async () => {
+test('[SVC12] scaling down removes ended slots before running ones, regardless of the spread', async () => {
   const spec = restart(NONE);
   const fleet = await running('a', { ...replicas(4), ...spec });
   const alone = fleet.store.view((view) => view.tasks.byNode('n3').map(({ id }) => id));

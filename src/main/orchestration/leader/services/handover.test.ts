@@ -29,7 +29,7 @@ test('[SVC80] an image that cannot be pulled fails the update while the old task
   }
 });
 
-test('[SVC80] the old task runs during a long pull, and then has its full time to stop', async () => {
+test('[SVC80] the old task keeps running during a long pull, and then gets its full time to stop', async () => {
   for (const mode of MODES) {
     const fleet = await runningOnOneNode(mode);
     fleet.prepares = false;
@@ -49,7 +49,7 @@ test('[SVC80] the old task runs during a long pull, and then has its full time t
   }
 });
 
-test("[SVC81] a successor that needs the old task's room has that node pull first", async () => {
+test("[SVC81] if the new task needs the old task's capacity, that node pulls the image before the old task stops", async () => {
   for (const mode of MODES) {
     const fleet = await runningOnOneNode(mode);
     const pulls: PromiseWithResolvers<string>[] = [];

@@ -31,7 +31,7 @@ async function chain(labels = {}): Promise<Fleet> {
   return fleet;
 }
 
-/** The services whose task on n1 runs, and has not been told to stop. */
+/** The services whose task on n1 is running and has not been told to stop. */
 const kept = (fleet: Fleet): string[] =>
   fleet.store.head((view) =>
     view.tasks
@@ -69,7 +69,7 @@ test('[SVC130] a drain stops each task after its dependents, under a new leader 
   assert.deepEqual([kept(fleet), fleet.running()], [[], 1]);
 });
 
-test('[SVC130] a dependent that starts first leaves before its dependencies', async () => {
+test('[SVC130] in a drain, a start-first service is replaced before its dependencies are stopped', async () => {
   const fleet = await chain();
   fleet.startMs = () => 30_000;
   void fleet.apply('late 0', needing('api', STARTS_FIRST));
@@ -81,7 +81,7 @@ test('[SVC130] a dependent that starts first leaves before its dependencies', as
   assert.deepEqual(kept(fleet), ['api', 'db']);
 });
 
-test('[SVC130] tasks whose replacements find no node stop in order too, after one attempt', async () => {
+test('[SVC130] a drain stops tasks in dependency order even if their replacements find no node, and tries each replacement once', async () => {
   const fleet = await chain(STARTS_FIRST);
   const { created } = fleet;
   await drain(fleet, 60_000);
@@ -90,7 +90,7 @@ test('[SVC130] tasks whose replacements find no node stop in order too, after on
   assert.deepEqual(kept(fleet), ['db']);
 });
 
-test('[SVC131] nothing waits for a stuck task beyond its limit, or on a node that is down', async () => {
+test('[SVC131] a drain stops waiting for a dependent task after a timeout, or when its node is down', async () => {
   const stuck = await chain();
   await drain(stuck, 95_000);
   stuck.begin();
@@ -118,7 +118,7 @@ test('[SVC131] services in a cycle do not wait for each other', async () => {
   assert.deepEqual(kept(fleet), ['db']);
 });
 
-test('[SVC130] a task that still waits stays when the drain is undone', async () => {
+test('[SVC130] a task that waits for its dependents keeps running if the drain is cancelled', async () => {
   const fleet = await chain();
   await drain(fleet);
   fleet.setNode('n1', READY, ACTIVE);

@@ -1,4 +1,7 @@
-/** Keeps a leaving task running until its dependents have stopped, and then wakes its slot (SVC130). */
+/**
+ * Delays stopping a task until the tasks that depend on it have stopped, and then enqueues its slot
+ * (SVC130).
+ */
 import type { Service } from '../../../../shared/wire/gen/objects.ts';
 import type { Enqueue } from '../../../cluster/store/controller.ts';
 import type { Change } from '../../../cluster/store/transaction.ts';
@@ -14,7 +17,7 @@ type Slot = {
 };
 
 export class HeldStops {
-  /** Keys of slots, by the ID of the task that they wait for. */
+  /** The reconcile keys of waiting slots, by the ID of the task that must stop first. */
   readonly #waiting = new Map<string, Set<string>>();
 
   onChange({ kind, object }: Change, enqueue: Enqueue): void {
@@ -23,7 +26,8 @@ export class HeldStops {
       for (const id of this.#waiting.keys()) this.#wake(id, enqueue);
     } else if (kind === 'task' && this.#waiting.has(object.id)) {
       this.#wake(object.id, enqueue);
-      // Before the task's own slot, so that its replacement does not start on a dependency that is about to stop.
+      // Recheck the service's dependencies before its slot is reconciled, so that the replacement
+      // does not start while a dependency is about to stop.
       enqueue(waitKey(object.serviceId));
     }
   }

@@ -2,7 +2,7 @@ import { test } from 'node:test';
 import { fc } from '../../../../../test/support/fast-check.ts';
 import { RandomHistory } from './testing/history.ts';
 
-test('whatever happens, a service comes to what its spec says, and then to rest', async () => {
+test('after any random sequence of faults and updates, a service converges to its spec and the leader stops writing', async () => {
   await fc.assert(
     fc.asyncProperty(fc.nat(), (seed) => new RandomHistory(seed).play()),
     { numRuns: Number(process.env['HISTORIES'] ?? 100), endOnFailure: true },

@@ -21,7 +21,7 @@ const job = (total: number, concurrent: number, maxAttempts = 0): Init<ServiceSp
 });
 const everywhere: Init<ServiceSpec> = { mode: { case: 'globalJob', value: {} } };
 
-test('[SVC19] a job runs so many tasks at a time, each slot once, and then rests', async () => {
+test('[SVC19] a job runs at most max_concurrent tasks at a time, and completes each slot once', async () => {
   const fleet = new Fleet();
   void fleet.apply('done 1000', job(10, 3));
   let most = 0;
@@ -42,7 +42,7 @@ test('[SVC19] a job runs so many tasks at a time, each slot once, and then rests
   assert.equal(fleet.created, 10, 'a new leader runs nothing again');
 });
 
-test('[SVC19] what fails is tried again after the delay, and an update runs the job anew', async () => {
+test("[SVC19] a job's failed task is retried after the delay, and an update runs the job again", async () => {
   const fleet = new Fleet();
   void fleet.apply('crash 500', job(4, 2));
   await fleet.pass(5000);
@@ -59,7 +59,7 @@ test('[SVC19] what fails is tried again after the delay, and an update runs the 
   assert.equal(left, 4, 'tasks of earlier runs are gone');
 });
 
-test('[SVC19] a slot whose attempts are used up has failed, and the others go on', async () => {
+test("[SVC19] a job's slot fails after max_attempts, and the other slots continue", async () => {
   const fleet = new Fleet();
   fleet.store.watch(({ changes }) => {
     for (const { kind, object } of changes) {
@@ -74,7 +74,7 @@ test('[SVC19] a slot whose attempts are used up has failed, and the others go on
   assert.equal(fleet.created, 5);
 });
 
-test('[SVC19] a task that is deleted while it runs is made anew, and holds up nobody', async () => {
+test("[SVC19] a job's task that is deleted while it runs is replaced, and the job completes", async () => {
   const fleet = new Fleet();
   void fleet.apply('done 1000', job(3, 1));
   await fleet.pass(500);
@@ -84,7 +84,7 @@ test('[SVC19] a task that is deleted while it runs is made anew, and holds up no
   assert.equal(fleet.created, 4);
 });
 
-test('[SVC19] the tasks of a lost node run elsewhere', async () => {
+test("[SVC19] a job's tasks on a lost node run elsewhere", async () => {
   const fleet = new Fleet();
   void fleet.apply('done 9000', job(4, 4));
   await fleet.pass(5000);
@@ -128,7 +128,7 @@ for (const [mode, spec] of Object.entries({ replicated: job(3, 3), global: every
     await fleet.pass(60_000);
   };
 
-  test(`[SVC111] a ${mode} job with none is not repeated if its node may have started it unseen`, async () => {
+  test(`[SVC111] a ${mode} job with the restart condition none is not repeated if its lost node may have started it`, async () => {
     const fleet = new Fleet();
     void fleet.apply('done 9000', once);
     const state = () => fleet.store.head((view) => view.tasks.byNode('n1')[0]?.state ?? 0);
@@ -139,7 +139,7 @@ for (const [mode, spec] of Object.entries({ replicated: job(3, 3), global: every
   });
 
   for (const how of ['drained', 'down'] as const) {
-    test(`[SVC111] a ${mode} job with none is not repeated when its ${how} node returns`, async () => {
+    test(`[SVC111] a ${mode} job with the restart condition none is not repeated when its ${how} node returns`, async () => {
       const fleet = new Fleet();
       void fleet.apply('done 9000', once);
       await fleet.pass(5000);
@@ -147,7 +147,7 @@ for (const [mode, spec] of Object.entries({ replicated: job(3, 3), global: every
       assert.deepEqual([fleet.created, fleet.completed], [3, 2], fleet.print());
     });
 
-    test(`[SVC111] a ${mode} job with none still runs if it only waited on a ${how} node`, async () => {
+    test(`[SVC111] a ${mode} job with the restart condition none still runs if its task on a ${how} node never started`, async () => {
       const fleet = new Fleet();
       const annotations = { labels: { 'com.skein.depends-on.db': 'started' } };
       void fleet.apply('done 1000', { ...once, annotations });

@@ -1,4 +1,4 @@
-/** The keys of the services controller. */
+/** The keys of the services controller's work queue. Each names something to reconcile. */
 import type { SlotKey } from './core/ledger.ts';
 
 export type Subject =
@@ -15,26 +15,26 @@ const BACK = 'back ';
 const PORTS = 'ports ';
 const WAIT = 'wait ';
 
-/** All slots of a service. */
+/** The key for reconciling all slots of a service. */
 export const serviceKey = (serviceId: string): string => serviceId;
-/** A service's rollout: its permits and update status. */
+/** The key for advancing a service's update: which slots begin next, and the update status. */
 export const rolloutKey = (serviceId: string): string => `${ROLLOUT}${serviceId}`;
 export const slotKey = (serviceId: string, slot: SlotKey): string => `${serviceId}.${slot}`;
-/** The slots of all services that a node affects. */
+/** The key for reconciling the slots, of any service, that a change of a node affects. */
 export const nodeKey = (nodeId: string): string => `${NODE}${nodeId}`;
 /**
- * Like `nodeKey`, plus the slots of all its tasks: the node had timed out, and their replacements
- * may now be unnecessary.
+ * The key for a node that had timed out. Like `nodeKey`, but it also reconciles the slots of all
+ * the node's tasks, whose replacements may now be unnecessary.
  */
 export const backKey = (nodeId: string): string => `${BACK}${nodeId}`;
 
-/** A service's dependencies. */
+/** The key for checking a service's dependencies. */
 export const waitKey = (serviceId: string): string => `${WAIT}${serviceId}`;
 
-/** The ports that a service listens on. */
+/** The key for finding out which ports a service listens on. */
 export const portsKey = (serviceId: string): string => `${PORTS}${serviceId}`;
 
-/** The timeouts of early placement. */
+/** The key for expiring the timeouts of early placement. */
 export const DRAFTS_KEY = 'drafts ';
 
 export function subjectOf(key: string): Subject {
@@ -54,7 +54,7 @@ export function slotOfKey(key: string, { isGlobal }: { readonly isGlobal: boolea
   return isGlobal ? slot : Number(slot);
 }
 
-/** Whether both are slots of one service. */
+/** Whether both keys name slots of the same service. */
 export function canBatchSlots(key: string, other: string): boolean {
   const dot = key.indexOf('.');
   return dot !== -1 && other.startsWith(key.slice(0, dot + 1));

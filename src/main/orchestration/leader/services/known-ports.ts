@@ -18,19 +18,22 @@ import { successionOfKnown } from './core/succession.ts';
 import type { InspectPorts } from './predecessors.ts';
 
 const PAUSE_MIN_MS = 1000;
-/** The pause between two questions, as a share of the time since the task started. */
+/** The pause between two port queries, as a fraction of the time since the task started. */
 const PAUSE_SHARE = 0.25;
 
 type Known = { ports: readonly number[]; specVersion?: number; readonly sinceMs: number };
 
-/** A route names its ports itself. */
+/**
+ * Whether the leader tracks the service's ports. It need not for a routed service, whose route
+ * names them.
+ */
 const isObserved = ({ spec }: Service): boolean =>
   isUnroutedCompose(spec) && startTimeoutMsOf(spec.annotations.labels) > 0;
 
 export class KnownPorts {
   readonly #leading: Leading;
   readonly #inspect: InspectPorts | undefined;
-  /** By service ID. */
+  /** The last known listening ports, by service ID. */
   readonly #known = new Map<string, Known>();
 
   constructor(leading: Leading, inspect: InspectPorts | undefined) {
@@ -42,14 +45,14 @@ export class KnownPorts {
     return this.#known.get(serviceId)?.ports ?? [];
   }
 
-  /** The labels that make a new task wait for the ports. */
+  /** The labels that make a new task wait until it listens on the service's known ports. */
   labelsOf(service: Service): Record<string, string> | undefined {
     const ports = this.#known.get(service.id)?.ports;
     const succession = ports && successionOfKnown({ ports, httpPorts: [] }, service.spec);
     return succession && successionLabels(succession);
   }
 
-  /** @param service undefined if it was removed */
+  /** Starts or stops tracking a service's ports. @param service undefined if it was removed */
   onService(id: string, service: Service | undefined, enqueue: Enqueue): void {
     if (service === undefined || !isObserved(service)) this.#known.delete(id);
     else this.#known.getOrInsert(id, { ports: [], sinceMs: this.#leading.env.nowMs() });
@@ -60,19 +63,24 @@ export class KnownPorts {
     if (this.#known.has(id)) enqueue(portsKey(id), this.#leading.env.nowMs() + PAUSE_MIN_MS);
   }
 
-  /** Asks about one running task. Returns when to ask again, because a young task may open more ports. */
+  /**
+   * Asks a node for the ports of one running task. Returns when to ask again, because a task that
+   * has just started may open more.
+   */
   *reconcile(id: string): Part<number | undefined> {
     const { store, env, log } = this.#leading;
     const [service, known] = [store.head((view) => view.services.get(id)), this.#known.get(id)];
     if (service === undefined || known === undefined) return undefined;
     const { row, call } = yield* this.#ask(service);
     if (row === undefined) return undefined;
-    // A new leader tries again while the nodes reconnect.
+    // Without an answer, count the timeout from when this leader began tracking, so that it retries
+    // while the nodes reconnect.
     let sinceMs = Math.max(row.appliedAtMs, known.sinceMs);
     try {
       const ports = call && (yield* resultOf(call)).ports;
       if (ports !== undefined) sinceMs = row.appliedAtMs;
-      // A task that has just crashed shows no ports either, so only a new version can drop them all.
+      // A task that has just crashed also shows no ports, so accept an empty list only for a new
+      // spec version.
       if (ports !== undefined && (ports.length > 0 || row.specVersion !== known.specVersion))
         Object.assign(known, { ports, specVersion: row.specVersion });
     } catch (error) {
@@ -99,9 +107,12 @@ export class KnownPorts {
   }
 }
 
-/** Without a task if none runs, and without a call if no task's node can be asked. */
+/** A port query. It has no `row` if no task runs, and no `call` if no task's node can be asked. */
 type Question = {
-  /** A copy, because a row is invalid by the time of the answer. */
+  /**
+   * A copy of the task's fields, because the store's row is no longer valid when the answer
+   * arrives.
+   */
   readonly row?: Pick<TaskRow, 'id' | 'appliedAtMs' | 'specVersion'>;
   readonly call?: Promise<InspectPortsResponse> | undefined;
 };

@@ -1,4 +1,4 @@
-/** Finds the task of a slot that a drain may replace before it stops it (SVC95). */
+/** Finds the task on a drained node that may keep running until its replacement serves (SVC95). */
 import { hasComposeDefaults } from '../../../../shared/model/compose-defaults.ts';
 import { isDrained, isWanted } from '../../../../shared/model/states.ts';
 import { isServing } from '../../../../shared/model/tasks/task-condition.ts';
@@ -27,7 +27,8 @@ export function leavingIn(view: View, slot: Slot, predecessors: Predecessors): L
   const row = newestFirst(rows).findLast((each) => isServing(each, view.nodes.get(each.nodeId)));
   const node = row && view.nodes.get(row.nodeId);
   if (row === undefined || node === undefined || !isDrained(node)) return undefined;
-  // Such a task leaves together with its volumes or its group.
+  // A task whose volumes move, or that must share a host with other services, is not replaced here:
+  // it moves with them.
   if (volumes?.outlastsDrain(row) === true || volumes?.mustStop(row) === true) return undefined;
   if (hostGroupOf(view, service).length > 1 || mustStopFirst(view, service, [row]))
     return undefined;

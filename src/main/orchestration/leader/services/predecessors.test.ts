@@ -37,7 +37,9 @@ type Variant = Init<ServiceSpec> & {
   labels?: Record<string, string>;
 };
 
-/** Unless a variant says otherwise, the project builds the service, and it exposes port 80. */
+/**
+ * The default labels of a test service: its image is built by the project, and it exposes port 80.
+ */
 const BUILT = { 'skein.source': 'build', 'skein.expose': '80' };
 const PULLED = { labels: { 'skein.source': 'image' } };
 
@@ -78,7 +80,7 @@ const awaitedPorts = (fleet: Fleet): number[] =>
     fleet.store.head((view) => successionOf(view.tasks.get(id)!)?.ports ?? []),
   );
 
-test('[SVC70] the spec decides the order, whatever the old task serves', async () => {
+test('[SVC70] the update order depends on the spec, not on the ports that the old task serves', async () => {
   const mounts = [{ type: MountType.BIND, source: '/srv', target: '/data' }];
   const cases: Record<string, readonly [InspectPorts, Variant, tasks: number, ports: number[]]> = {
     'an API': [API, {}, 2, [80]],
@@ -102,7 +104,7 @@ test('[SVC70] the spec decides the order, whatever the old task serves', async (
   }
 });
 
-test('[SVC70] without a route, the volume of an image counts as data before it is written', async () => {
+test('[SVC70] a service without a route is updated stop-first if its image declares a volume, even an unwritten one', async () => {
   const fleet = await running(API);
   const reported = { image: 'good', imageVolumes: ['/data'] };
   void fleet.store.update((tx) => updateMountsRecord(tx, fleet.service!.id, reported, () => 'm'));
@@ -114,7 +116,7 @@ test('[SVC70] without a route, the volume of an image counts as data before it i
   assert.equal(fleet.running('next'), 1, 'this image has no volume');
 });
 
-test('[SVC92] a new task must reply where the old one did, unless it is a database', async () => {
+test('[SVC92] a new task must reply to HTTP on the ports where the old one did, unless it is a database', async () => {
   const container = { mounts: [{ type: MountType.BIND, source: '/srv', target: '/data' }] };
   const route = { labels: { 'com.skein.route.0': 'a.test:80' } };
   const cases: [Variant, httpPorts: number[]][] = [
@@ -171,7 +173,7 @@ test('[SVC121] a rollback does not wait for a port that only the failed release 
   assert.deepEqual([fleet.running('good'), awaitedPorts(fleet)], [2, []], fleet.print());
 });
 
-test('[SVC90] [SVC70] the old tasks of an API outlive every release that fails', async () => {
+test('[SVC90] [SVC70] the old tasks of a built service with a port keep running through every kind of failed update', async () => {
   for (const mode of [replicated(1n), replicated(2n)]) {
     const fleet = await running(API, { mode });
     const { wanted } = fleet;
@@ -183,7 +185,7 @@ test('[SVC90] [SVC70] the old tasks of an API outlive every release that fails',
   }
 });
 
-test('[SVC70] a new leader keeps the order', async () => {
+test('[SVC70] a new leader continues a start-first update as start-first', async () => {
   const fleet = await running(API);
   await deploy(fleet, 'late 50000');
   fleet.inspectPorts = undefined;
@@ -194,20 +196,20 @@ test('[SVC70] a new leader keeps the order', async () => {
   assert.deepEqual([fleet.running('good'), fleet.service?.updateStatus?.state], [0, COMPLETED]);
 });
 
-test('[SVC121] the task of a rollback waits for the ports too', async () => {
+test('[SVC121] a task created by a rollback waits for its ports too', async () => {
   const fleet = await running(CACHE, PULLED);
   await deploy(fleet, 'crash 0', PULLED);
   assert.deepEqual([fleet.running('good'), awaitedPorts(fleet)], [1, [6379]]);
 });
 
-test('[SVC121] the task of a rollback must reply as its version did', async () => {
+test('[SVC121] a task created by a rollback must reply to HTTP if its version did before', async () => {
   const fleet = await running(API, PULLED);
   await deploy(fleet, 'crash 0', PULLED);
   const succession = fleet.store.head((view) => successionOf(view.tasks.get(fleet.wanted[0]!)!));
   assert.deepEqual([fleet.running('good'), succession?.httpPorts], [1, [80]]);
 });
 
-test('[SVC70] an API that has no room beside its old task stops that first', async () => {
+test('[SVC70] a default start-first update stops the old task first if the new one fits only in its place', async () => {
   const fleet = await running(API);
   const [old] = fleet.wanted;
   fleet.roomPerNode = 1;
@@ -220,7 +222,7 @@ test('[SVC70] an API that has no room beside its old task stops that first', asy
   assert.deepEqual([fleet.wanted, fleet.running('next')], [[next], 1]);
 });
 
-test('[SVC70] an API keeps its old task if the new one would not fit in its place either', async () => {
+test('[SVC70] a default start-first update keeps the old task if the new one would not fit in its place either', async () => {
   const fleet = await running(API);
   const [old] = fleet.wanted;
   fleet.roomPerNode = 1;
@@ -240,7 +242,7 @@ test('[SVC118] a service that has finished is not run again by the default rollb
   assert.equal(fleet.service?.updateStatus?.state, PAUSED);
 });
 
-test('[SVC118] the default rollback adds no run to a service that has failed permanently', async () => {
+test('[SVC118] the default rollback does not rerun a service that had already failed permanently', async () => {
   const { NONE, ON_FAILURE } = RestartPolicyRestartCondition;
   for (const [restart, image, runs] of [
     [{ condition: NONE }, 'crash 100', 2],
@@ -268,7 +270,7 @@ test('[SVC118] a service whose completion another one awaits is not rolled back 
   assert.deepEqual([fleet.service?.updateStatus?.state, fleet.running('good')], [PAUSED, 0]);
 });
 
-test('[SVC118] a running service is rolled back, although its policy would not restart it', async () => {
+test('[SVC118] a running service is rolled back even if its restart condition is none', async () => {
   const task = { restart: { condition: RestartPolicyRestartCondition.NONE } };
   const fleet = await running(WORKER, { ...PULLED, task });
   await deploy(fleet, 'crash 100', { ...PULLED, task });
@@ -280,7 +282,7 @@ async function crash(fleet: Fleet): Promise<void> {
   await fleet.pass(20_000);
 }
 
-test('[SVC93] added, restarted and moved tasks wait for the ports, even if no node answers any more', async () => {
+test('[SVC93] added, restarted and moved tasks wait for the last known ports, even if no node answers port queries', async () => {
   const causes: Record<string, (fleet: Fleet) => unknown> = {
     crash,
     scale: (fleet) => deploy(fleet, 'good', { mode: replicated(2n) }),
@@ -303,7 +305,7 @@ test('[SVC93] added, restarted and moved tasks wait for the ports, even if no no
   }
 });
 
-test('[SVC93] the ports follow a slow start, a new leader and a release, and the questions end', async () => {
+test('[SVC93] the known ports are updated after a slow start, a leader change and an update, and the port queries stop', async () => {
   let inspect = WORKER;
   let calls = 0;
   const fleet = await running((...call) => {
@@ -330,7 +332,7 @@ test('[SVC93] the ports follow a slow start, a new leader and a release, and the
   assert.deepEqual(awaitedPorts(fleet), []);
 });
 
-test('[SVC93] a release waits for the ports of a service that keeps crashing', async () => {
+test('[SVC93] a new version waits for the known ports even if the old one keeps crashing', async () => {
   for (let offsetMs = 0; offsetMs < 20_000; offsetMs += 2500) {
     let inspect = API;
     const fleet = await running((...call) => inspect(...call));
@@ -344,7 +346,7 @@ test('[SVC93] a release waits for the ports of a service that keeps crashing', a
   }
 });
 
-test('[SVC93] an answer counts although its task has ended meanwhile', async () => {
+test('[SVC93] the answer to a port query is used even if its task has ended meanwhile', async () => {
   const { promise, resolve } = Promise.withResolvers<InspectPortsResponse>();
   const answers = [promise];
   const fleet = await running(() => answers.pop());
@@ -357,7 +359,9 @@ test('[SVC93] an answer counts although its task has ended meanwhile', async () 
 
 const { ACTIVE, DRAIN } = NodeSpecAvailability;
 
-/** Five seconds into the drain of a task that needs 30 to start. */
+/**
+ * Drains the node of a task whose replacement needs 30 s to start, and returns 5 s into the drain.
+ */
 async function draining(inspect: InspectPorts, variant?: Variant, hasSpare = true) {
   const fleet = await running(inspect, variant);
   await deploy(fleet, 'late 30000', variant);
@@ -387,7 +391,7 @@ test('[SVC95] a drain starts the new task first only where an update would', asy
   }
 });
 
-test('[SVC95] a drained API serves throughout, whatever happens to the leader or the drain', async () => {
+test('[SVC95] a start-first service keeps serving during a drain, despite an election, a cancelled drain or a second drain', async () => {
   const events: Record<string, (fleet: Fleet) => void> = {
     election: (fleet) => fleet.begin(),
     undone: (fleet) => fleet.setNode('n1', NodeStatusState.READY, ACTIVE),
@@ -416,7 +420,7 @@ test('[SVC122] a drain empties the node although the new task fails or has no no
   }
 });
 
-test('[SVC124] a drain does not stop all replicas together, and never runs more of them', async () => {
+test('[SVC124] a drain of a stop-first service keeps one replica running, and never exceeds the replica count', async () => {
   for (const hasElection of [false, true]) {
     const { fleet } = await draining(CACHE, { ...PULLED, mode: replicated(2n) });
     if (hasElection) fleet.begin();
@@ -431,12 +435,12 @@ test('[SVC124] a drain does not stop all replicas together, and never runs more 
   }
 });
 
-test('[SVC124] the last replica stops if the others have no node', async () => {
+test('[SVC124] a drain stops the last replica if the other replicas find no node', async () => {
   const { fleet } = await draining(CACHE, { ...PULLED, mode: replicated(2n) }, false);
   assert.equal(fleet.running(), 0, fleet.print());
 });
 
-/** The trial label of each task that is to run, oldest first. */
+/** The trial labels (DOC176) of the tasks that are meant to run, oldest first. */
 const trialsIn = (fleet: Fleet): (string | undefined)[] =>
   fleet.store.head((view) =>
     fleet.wanted
@@ -445,7 +449,7 @@ const trialsIn = (fleet: Fleet): (string | undefined)[] =>
       .map((row) => row.label(TRIAL_LABEL)),
   );
 
-test('[DOC176] the first new tasks are on trial if old ones serve until they are healthy', async () => {
+test("[DOC176] an update's first tasks get no early health checks (trial) if old tasks serve until they are healthy", async () => {
   const cases: Record<string, readonly [InspectPorts, number, (string | undefined)[]]> = {
     'start-first': [API, 1, ['true', 'passed', 'passed']],
     'start-first, two at a time': [API, 2, ['true', 'true', 'passed']],
@@ -465,7 +469,7 @@ test('[DOC176] the first new tasks are on trial if old ones serve until they are
   }
 });
 
-test('[DOC176] a new leader knows that the trial has passed', async () => {
+test('[DOC176] a new leader knows that a task of the update has passed its health check at the normal interval (trial)', async () => {
   const update = { parallelism: 1, order: START_FIRST, delay: { seconds: 30 } };
   const variant = { mode: replicated(2n), update };
   const fleet = await running(API, variant);
@@ -476,11 +480,11 @@ test('[DOC176] a new leader knows that the trial has passed', async () => {
   assert.deepEqual(trialsIn(fleet), ['true', 'passed']);
 });
 
-test('[DOC176] a release that turns unhealthy in its trial replaces no old task', async () => {
+test('[DOC176] a new version that would pass only an early health check replaces no old task', async () => {
   const variant = { mode: replicated(3n) };
   const fleet = await running(API, variant);
   const old = fleet.wanted;
-  // It would pass an early check, and never passes Docker's own.
+  // The task would pass an early health check, but never one at Docker's normal interval.
   fleet.startMs = (row) => (isOnTrial(row.label(TRIAL_LABEL)) ? 900_000 : 1000);
   await deploy(fleet, 'late 0', variant);
   const [first, ...more] = fleet.wanted.filter((id) => !old.includes(id));
@@ -491,7 +495,7 @@ test('[DOC176] a release that turns unhealthy in its trial replaces no old task'
   assert.deepEqual(new Set(fleet.wanted), new Set(old));
 });
 
-test('[DOC176] after a failure, an update that continues has its tasks on trial again', async () => {
+test('[DOC176] after a failure, the next tasks of a continuing update again get no early health checks (trial)', async () => {
   const failureAction = UpdateConfigFailureAction.CONTINUE;
   const update = { parallelism: 1, order: START_FIRST, failureAction, delay: { seconds: 30 } };
   const variant = { mode: replicated(2n), update };
@@ -503,7 +507,7 @@ test('[DOC176] after a failure, an update that continues has its tasks on trial 
   assert.deepEqual(trialsIn(fleet), ['true', 'true'], fleet.print());
 });
 
-test('[DOC176] no task of the last stop-first wave is on trial', async () => {
+test('[DOC176] the last batch of a stop-first update gets early health checks (no trial)', async () => {
   const variant = { ...PULLED, mode: replicated(4n), update: { parallelism: 4 } };
   const fleet = await running(CACHE, variant);
   await deploy(fleet, 'next', variant);
@@ -513,7 +517,7 @@ test('[DOC176] no task of the last stop-first wave is on trial', async () => {
   assert.deepEqual([fleet.running('next'), onTrial.length], [4, 0]);
 });
 
-test('[SVC123] a drained API serves throughout an update and its rollback, and then has left', async () => {
+test('[SVC123] a start-first service on a drained node keeps serving through an update or rollback, and then leaves the node', async () => {
   for (const image of ['late 40000', 'crash 0', 'crash 3000']) {
     const { fleet, old } = await draining(API);
     await deploy(fleet, image);
@@ -525,7 +529,7 @@ test('[SVC123] a drained API serves throughout an update and its rollback, and t
   }
 });
 
-test('[SVC123] an update does not hold up a drain if its task has no node or never runs', async () => {
+test('[SVC123] an update does not block a drain if its new task finds no node or never runs', async () => {
   for (const hasSpare of [true, false]) {
     const { fleet, old } = await draining(API, {}, hasSpare);
     await deploy(fleet, 'late 900000');
@@ -534,7 +538,7 @@ test('[SVC123] an update does not hold up a drain if its task has no node or nev
   }
 });
 
-test('[SVC119] a change is an update also if the only task crashes at the same moment', async () => {
+test('[SVC119] a spec change is monitored as an update even if the only task crashes at the same moment', async () => {
   const variant = { update: { parallelism: 1 } };
   const fleet = await running(WORKER, variant);
   fleet.endTask(fleet.wanted[0]!, TaskState.FAILED);

@@ -1,4 +1,7 @@
-/** Asks nodes what the tasks that an update or a drain replaces serve, and derives what their successors wait for (SVC92). */
+/**
+ * Asks nodes which ports the old tasks of an update or drain serve, and derives the ports that
+ * their replacements must wait for (SVC92).
+ */
 import { whyOf } from '../../../../shared/kit/why.ts';
 import { hasComposeDefaults } from '../../../../shared/model/compose-defaults.ts';
 import { probeHostOf, startTimeoutMsOf } from '../../../../shared/model/readiness.ts';
@@ -29,7 +32,9 @@ import {
 import type { Record } from './records.ts';
 import { reportsOf } from '../../../workloads/volumes/locate.ts';
 
-/** Returns undefined for a node that is disconnected or lacks the call. */
+/**
+ * Asks a node for a task's ports. Returns undefined if the node is disconnected or lacks that RPC.
+ */
 export type InspectPorts = (
   nodeId: string,
   request: InspectPortsRequest,
@@ -43,7 +48,7 @@ type Update = {
   readonly record: Record | undefined;
 };
 
-/** By task ID; undefined while the node has not answered. */
+/** The ports that each old task serves, by task ID; undefined while its node has not answered. */
 type Answers = Map<string, Served | undefined>;
 
 /** How long a drain waits for a node's answer, or for the node to connect to a new leader. */
@@ -54,7 +59,7 @@ const LAST_REPLICA_MS = 120_000;
 type Drain = {
   readonly sinceMs: number;
   readonly answers: Answers;
-  /** By service ID, the task that leaves last. */
+  /** By service ID, the ID of the task that the drain stops last. */
   readonly lastTasks: Map<string, string>;
 };
 
@@ -64,7 +69,10 @@ const isObserved = ({ spec }: Service): boolean =>
 const predecessorIn = (rows: readonly TaskRow[]): TaskRow | undefined =>
   newestFirst(rows).findLast((row) => isServing(row, undefined));
 
-/** The tasks that a rollback replaces say nothing about the version to which it returns. */
+/**
+ * A rollback does not ask for the old tasks' ports, which say nothing about the version to which it
+ * returns.
+ */
 const isRollingBack = ({ updateStatus }: Service): boolean =>
   updateStatus?.state === UpdateStatusUpdateState.ROLLBACK_STARTED;
 
@@ -73,7 +81,10 @@ const declarationsOf = (row: TaskRow): Declaring => ({
   endpoint: row.endpoint()?.spec,
 });
 
-/** A database gets no request, because it might store what it cannot parse. */
+/**
+ * Builds the port query for a task. A database is sent no HTTP request, because it might store what
+ * it cannot parse.
+ */
 const questionAbout = (view: View, row: TaskRow, { spec }: Service): InspectPortsRequest =>
   InspectPortsRequest.create({
     taskId: row.id,
@@ -86,9 +97,9 @@ export class Predecessors {
   readonly #leading: Leading;
   readonly #inspect: InspectPorts | undefined;
   readonly #knownPorts: PortsOf;
-  /** Each update asks again. */
+  /** The nodes' answers, keyed by the service's record, so that each update asks again. */
   readonly #answers = new WeakMap<Record, Answers>();
-  /** Each drain gives its node a new spec. */
+  /** The state of each drain, keyed by the node's spec object, which is new for each drain. */
   readonly #drains = new WeakMap<Node['spec'], Drain>();
 
   constructor(leading: Leading, inspect: InspectPorts | undefined, knownPorts: PortsOf) {
@@ -97,7 +108,12 @@ export class Predecessors {
     this.#knownPorts = knownPorts;
   }
 
-  /** Asks about each slot's running task once, and returns whether all have answered. @param wake called after each answer */
+  /**
+   * Queries the ports of each slot's running task once, and returns whether all answers have
+   * arrived.
+   *
+   * @param wake called after each answer
+   */
   areKnown(service: Service, record: Record, slots: readonly SlotKey[], wake: () => void): boolean {
     if (!isObserved(service) || isRollingBack(service)) return true;
     const answers = this.#answers.getOrInsertComputed(record, () => new Map());
@@ -116,7 +132,10 @@ export class Predecessors {
       .every(Boolean);
   }
 
-  /** How an update would replace this task of a drained node; undefined until the node has answered. */
+  /**
+   * Returns the update order and required ports for replacing this task on a drained node.
+   * Undefined while it waits for the node's answer.
+   */
   orderOf({ service, rules }: Omit<Update, 'record'>, row: TaskRow, node: Node): Order | undefined {
     const { startsFirst } = rules;
     if (!isObserved(service) || !startsFirst) return { startsFirst };
@@ -132,7 +151,10 @@ export class Predecessors {
     return { startsFirst, succession: successionAfter(answer, service.spec, declarationsOf(row)) };
   }
 
-  /** True for one task of each service on a drained node, for a limited time. */
+  /**
+   * Whether this is the service's task that the drain stops last. True for one task per service,
+   * for a limited time.
+   */
   leavesLast({ id, serviceId }: TaskRow, node: Node): boolean {
     const { lastTasks, sinceMs } = this.#drainOf(node);
     const isChosen = lastTasks.getOrInsert(serviceId, id) === id;
@@ -147,13 +169,16 @@ export class Predecessors {
     }));
   }
 
-  /** Replaces a node's answer, because an update must not depend on any one host. */
+  /**
+   * The fallback for a node that does not answer, so that an update does not depend on any one
+   * host.
+   */
   #lastKnown(row: TaskRow): Served {
     return successionOf(row) ?? { ports: this.#knownPorts(row.serviceId), httpPorts: [] };
   }
 
   async #receive(answers: Answers, row: TaskRow, call: Promise<Served>): Promise<void> {
-    // The row is invalid by the time of the answer.
+    // Copy these now, because the store's row is no longer valid when the answer arrives.
     const [taskId, lastKnown] = [row.id, this.#lastKnown(row)];
     answers.set(taskId, undefined);
     try {
@@ -165,7 +190,7 @@ export class Predecessors {
     }
   }
 
-  /** For the slot's new task, or for the one that it would get now. */
+  /** The ports that the slot's new task must serve, or would have to if it were created now. */
   successionIn(view: View, update: Update, rows: readonly TaskRow[]): Succession | undefined {
     const { service, rules, record } = update;
     const [newest] = isObserved(service) ? newestFirst(rows) : [];
@@ -177,7 +202,7 @@ export class Predecessors {
     const answer = old && record && this.#answers.get(record)?.get(old.id);
     if (old !== undefined && answer !== undefined)
       return successionAfter(answer, service.spec, declarationsOf(old));
-    // After a failed stop-first update, only the failed task still shows the ports.
+    // After a failed stop-first update, only the failed task's labels still record the ports.
     const last = successionOf(newest);
     return last === undefined || isFresh(newest) ? last : successionOfKnown(last, service.spec);
   }

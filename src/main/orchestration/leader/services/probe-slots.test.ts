@@ -12,7 +12,10 @@ const REPLICAS = 120;
 const LARGE = { mode: replicated(BigInt(REPLICAS)) };
 const { ANY } = RestartPolicyRestartCondition;
 
-/** Twenty seconds after the start: who goes by the plain pauses has tried three times, and does next at 35 s. */
+/**
+ * Runs a service whose tasks are rejected for 20 s. By then a slot with the normal backoff has
+ * tried three times, and tries next at 35 s.
+ */
 async function failing(
   spec: Init<ServiceSpec> = LARGE,
   rejects: Fleet['rejects'] = (row) => imageOf(row) === 'missing',
@@ -24,11 +27,11 @@ async function failing(
   return fleet;
 }
 
-/** What the tasks of a slot say, the newest first. */
+/** The status messages of a slot's tasks, newest first. */
 const tries = (fleet: Fleet, slot: number): string[] =>
   fleet.store.view(({ tasks }) => newestFirst(tasks.bySlot('web', slot)).map((row) => row.message));
 
-test('[SVC24] while the canaries fail the others try once a minute, and say so', async () => {
+test('[SVC24] while the first ten slots fail to prepare, the others retry once a minute and report that', async () => {
   const fleet = await failing();
   assert.equal(fleet.created, REPLICAS + 2 * 10);
   assert.equal(tries(fleet, 10)[0], 'retrying after 20s');
@@ -40,7 +43,7 @@ test('[SVC24] while the canaries fail the others try once a minute, and say so',
 });
 
 for (const leader of ['the same', 'a new']) {
-  test(`[SVC24] all follow the first canary that starts, under ${leader} leader`, async () => {
+  test(`[SVC24] all slots retry at once when one of the first ten starts, under ${leader} leader`, async () => {
     const fleet = await failing();
     if (leader === 'a new') fleet.begin();
     fleet.rejects = ({ slot }) => slot < 10;
@@ -52,14 +55,14 @@ for (const leader of ['the same', 'a new']) {
   });
 }
 
-test('[SVC24] a repaired image waits for no canary of the broken one', async () => {
+test('[SVC24] an update to a working image does not wait for the backoff of the broken one', async () => {
   const fleet = await failing();
   void fleet.apply('there', { ...LARGE, update: { parallelism: 0 } });
   await fleet.pass(1000);
   assert.equal(fleet.running('there'), REPLICAS);
 });
 
-test('[SVC24] nobody waits where one canary runs, the service is small, or attempts are counted', async () => {
+test('[SVC24] all slots keep the normal backoff if one of the first ten runs, the service is small, or max_attempts is set', async () => {
   const fleets = [
     await failing(LARGE, ({ slot }) => slot !== 7),
     await failing({ mode: replicated(100n) }),
@@ -71,7 +74,7 @@ test('[SVC24] nobody waits where one canary runs, the service is small, or attem
   );
 });
 
-test('[SVC24] a restart delay above a minute holds for all', async () => {
+test('[SVC24] a restart delay above a minute applies to all slots', async () => {
   const restart = { condition: ANY, delay: durationOf(90_000) };
   const fleet = await failing({ ...LARGE, task: { restart } });
   await fleet.pass(65_000);

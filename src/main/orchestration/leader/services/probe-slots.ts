@@ -1,6 +1,7 @@
 /**
- * The first slots of a large service are probes. While none of them can prepare, the others back
- * off instead of all querying the registry (SVC24). The delays are in `core/restart.ts`.
+ * The first slots of a large service act as probes. While none of their tasks can prepare, the
+ * other slots back off instead of all querying the registry (SVC24). The delays are in
+ * `core/restart.ts`.
  */
 import type { Service } from '../../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';

@@ -1,4 +1,4 @@
-/** Reads the progress of a service's tasks in pieces. */
+/** Reads whether a service's tasks have started or completed, yielding between batches of tasks. */
 import type { Service } from '../../../../shared/wire/gen/objects.ts';
 import type { TaskRow } from '../../../cluster/store/view.ts';
 import type { Leading } from '../../../cluster/store/controller.ts';
@@ -6,10 +6,14 @@ import { failureOf, type Outcome, Progress } from './core/progress.ts';
 import { rulesOf } from './core/rules.ts';
 import { eachTask, type Part, rowsOf } from '../rows.ts';
 
-/** Slots read before yielding. */
+/** How many slots are read before yielding to the event loop. */
 const SLOTS_AT_ONCE = 200;
 
-/** @param isEnough whether the tasks visited so far suffice */
+/**
+ * Scans a service's tasks for its progress and outcome.
+ *
+ * @param isEnough returns true to end the scan early
+ */
 export function* readProgress(
   leading: Pick<Leading, 'store'>,
   service: Service,

@@ -1,4 +1,7 @@
-/** The jobs of releases, and the services that wait for them. The job is `web`, unless a test has a `migrate`. */
+/**
+ * Tests jobs that a stack's release runs, and the services that wait for them. The job is named
+ * `web`, unless a test has one named `migrate`.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { RELEASES } from '../../../../shared/model/services/releases.ts';
@@ -34,7 +37,10 @@ const JOB: Init<ServiceSpec> = {
 };
 const KINDS = { job: JOB, 'service that runs once': { ...JOB, ...replicas(1n) } };
 
-/** A client's calls for a release that runs the job. */
+/**
+ * Returns the control API calls with which a client locks the stack, begins a release and reports
+ * its outcome.
+ */
 function clientOf(fleet: Fleet, lockId = 'a') {
   const context = { store: fleet.store, env: fleet.env, hasImage: () => true, reportsOf };
   const done = async <T>(call: Promise<T>): Promise<T> => {
@@ -66,7 +72,7 @@ function clientOf(fleet: Fleet, lockId = 'a') {
   };
 }
 
-/** Counts the tasks that start from now on. */
+/** Returns a live set of the IDs of the tasks that start from now on. */
 function startsIn(fleet: Fleet): ReadonlySet<string> {
   const started = new Set<string>();
   fleet.store.watch(({ changes }) => {
@@ -108,7 +114,7 @@ for (const [kind, spec] of Object.entries(KINDS)) {
     assert.equal(started.size, 1, 'an update runs it again');
   });
 
-  test(`[RLS10] the attempt of a ${kind} outlasts its client, but a drain does not repeat it`, async () => {
+  test(`[RLS10] a running ${kind} continues after its deploy client is gone, but is not repeated after a drain`, async () => {
     const fleet = new Fleet(1n, 2);
     await clientOf(fleet).begin();
     void fleet.apply('done 600000', spec);
@@ -122,7 +128,7 @@ for (const [kind, spec] of Object.entries(KINDS)) {
   });
 }
 
-test('[RLS10] a client keeps its job although there was no leader to renew its lock', async () => {
+test("[RLS10] a release's job is still retried after its lock could not be renewed for lack of a leader", async () => {
   const fleet = new Fleet();
   const client = clientOf(fleet);
   await client.begin();
@@ -156,7 +162,7 @@ test('[RLS10] the job of a detached release is retried until a rollback', async 
   assert.equal(started.size, 0);
 });
 
-test('[SVC73] a stop ends the running attempt of a job, and nothing follows', async () => {
+test('[SVC73] stopping a job ends its running task, and creates no new one', async () => {
   const fleet = new Fleet();
   void fleet.apply('done 600000', JOB);
   await fleet.pass(5000);
@@ -192,7 +198,7 @@ async function afterFailedMigration(): Promise<Fleet> {
   return fleet;
 }
 
-test('[SVC72] the old release restarts, scales and moves while a newer run of its job fails', async () => {
+test("[SVC72] a service's old version can restart, scale and move while a newer run of the job that it awaits fails", async () => {
   const fleet = await afterFailedMigration();
   fleet.endTask(fleet.wanted[0] ?? '', TaskState.FAILED);
   fleet.begin();
@@ -210,7 +216,7 @@ test('[SVC72] the old release restarts, scales and moves while a newer run of it
 
 const isUp = ({ state }: { readonly state: TaskState }): boolean => state === TaskState.RUNNING;
 
-test('[SVC74] old tasks restart while the stored spec waits for a job, and then make way', async () => {
+test('[SVC74] old tasks are restarted while the new spec waits for a job, and are replaced once it completes', async () => {
   const fleet = await afterFailedMigration();
   for (const image of ['between', 'new']) {
     void fleet.apply(image, web(2n));

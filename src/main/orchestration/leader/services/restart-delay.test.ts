@@ -43,14 +43,14 @@ for (const [defaults, ownMs, lastsMs, delayMs] of [
   });
 }
 
-test('[SVC102] a steady task that begins to crash is replaced at once only the first time', async () => {
+test('[SVC102] after a long-running task crashes, only the first restart is immediate', async () => {
   const fleet = new Fleet();
   void fleet.apply('app', specOf('compose'));
   await fleet.pass(60_000);
   for (const delayMs of [0, 5000, 5000, 5000]) await assertDelay(fleet, delayMs);
 });
 
-test('[SVC102] a task that never became ready is not steady, however long it tried', async () => {
+test('[SVC102] a task that never became healthy gets the restart delay, however long it was starting', async () => {
   const fleet = new Fleet();
   void fleet.apply('late 600000', specOf('compose'));
   await fleet.pass(60_000);
@@ -79,6 +79,7 @@ async function assertBoundedLoops(replicas: number): Promise<void> {
 
 test('[SVC2] [SVC102] a crash loop creates tasks at a bounded rate', () => assertBoundedLoops(3));
 
-longTest('[SVC2] [SVC102] a crash loop of a thousand replicas keeps that bound', () =>
-  assertBoundedLoops(1000),
+longTest(
+  '[SVC2] [SVC102] a crash loop of a thousand replicas creates tasks at a bounded rate',
+  () => assertBoundedLoops(1000),
 );

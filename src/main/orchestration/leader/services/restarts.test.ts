@@ -34,7 +34,7 @@ test('[SVC2] [SVC113] a replacement waits for its delay and for the old task', a
   noErrors(w);
 });
 
-test('[SVC2] only the minimum pause is skipped, and only after a task that ran for a while', async () => {
+test('[SVC2] a task that ran for a second is restarted without the minimum delay, but with any configured one', async () => {
   for (const [delayMs, first] of [
     [0, TaskState.RUNNING],
     [300, TaskState.READY],
@@ -54,7 +54,7 @@ test('[SVC2] only the minimum pause is skipped, and only after a task that ran f
   }
 });
 
-test('[SVC2] replacements start that were written late, for the turns were full of other writes', async () => {
+test('[SVC2] replacement tasks are started even if other writes delayed their creation', async () => {
   using w = await world();
   const restart = { condition: ANY, delay: durationOf(0) };
   await w.service({ task: { restart }, mode: replicated(200n) });
@@ -101,7 +101,7 @@ test('[SVC113] a replacement starts when the task that it waits for is deleted',
   noErrors(w);
 });
 
-test('[SVC1] the restart condition decides, and a task that ended for good keeps its slot', async () => {
+test('[SVC1] the restart condition decides whether a task is replaced, and a slot that is not restarted gets no new task', async () => {
   for (const [condition, end, restarts] of [
     [NONE, TaskState.FAILED, false],
     [NONE, TaskState.COMPLETE, false],
@@ -121,7 +121,7 @@ test('[SVC1] the restart condition decides, and a task that ended for good keeps
   }
 });
 
-test('[SVC3] two attempts give two replacements and none after, for a new leader too', async () => {
+test('[SVC3] max_attempts of 2 allows exactly two replacements, also across a leader change', async () => {
   using w = await world();
   const restart = { condition: ANY, maxAttempts: 2, delay: durationOf(0) };
   await w.service({ mode: replicated(1n), task: { restart } });
@@ -142,7 +142,7 @@ test('[SVC3] two attempts give two replacements and none after, for a new leader
   noErrors(w);
 });
 
-test('[SVC3] within a window old attempts are forgotten', async () => {
+test('[SVC3] failures before the restart window do not count against max_attempts', async () => {
   using w = await world();
   const restart = {
     condition: ANY,
@@ -197,7 +197,7 @@ test('[SVC110] the tasks of a node that is lost or drained are replaced without 
   noErrors(w);
 });
 
-test('[SVC110] an unknown node keeps its tasks', async () => {
+test('[SVC110] a node whose state is UNKNOWN keeps its tasks', async () => {
   using w = await world();
   await w.service({ mode: replicated(1n) });
   await w.run();
@@ -210,7 +210,7 @@ test('[SVC110] an unknown node keeps its tasks', async () => {
   assert.deepEqual(w.running(), before);
 });
 
-test('[SVC10] a new leader goes on with delayed starts', async () => {
+test('[SVC10] a new leader starts a waiting task when its restart delay ends', async () => {
   using w = await world();
   await w.service({ mode: replicated(1n) });
   await w.run();
@@ -224,7 +224,7 @@ test('[SVC10] a new leader goes on with delayed starts', async () => {
   assert.equal(w.wanted()[0]?.desired, TaskState.RUNNING);
 });
 
-test('[SVC114] what can’t be prepared is tried again after the delay, each time after a longer one', async () => {
+test('[SVC114] a task that cannot be prepared is retried after the restart delay, which doubles each time', async () => {
   for (const mode of [replicated(1n), global]) {
     using w = await world();
     await w.service({ mode, task: { restart: { condition: ANY, delay: durationOf(2000) } } });
@@ -244,7 +244,7 @@ test('[SVC114] what can’t be prepared is tried again after the delay, each tim
   }
 });
 
-test('[SVC114] without any delay, what can’t be prepared is not tried without a pause; a new leader waits too', async () => {
+test('[SVC114] a task that cannot be prepared backs off even with a restart delay of 0, and across leader changes', async () => {
   using w = await world();
   await w.service({
     mode: replicated(1n),
@@ -268,7 +268,7 @@ test('[SVC114] without any delay, what can’t be prepared is not tried without 
   noErrors(w);
 });
 
-test('[SVC2] delays longer than a timer can hold are kept', async () => {
+test('[SVC2] restart and update delays longer than the maximum of setTimeout are honoured', async () => {
   const days = 24 * 3_600_000;
   using w = await world();
   const restart = { condition: ANY, delay: durationOf(30 * days) };

@@ -1,4 +1,7 @@
-/** A completed job does not run again after a restore, so its dependents wait for what it would wait for (BAK64). */
+/**
+ * A completed job does not run again after a restore, so the services that depend on it also wait
+ * for the job's own dependencies (BAK64).
+ */
 import { isRestore } from '../../../../shared/model/backups/volume-rewinds.ts';
 import { type Need, needsOf } from '../../../../shared/model/depends-on.ts';
 import { isStopped } from '../../../../shared/model/stopped.ts';
@@ -7,10 +10,13 @@ import type { Service } from '../../../../shared/wire/gen/objects.ts';
 import type { View } from '../../../cluster/store/view.ts';
 import { volumesOf } from '../../../workloads/volumes/restored-data.ts';
 
-/** Later, a service that only the job needs must not keep others from starting. */
+/**
+ * How long after a restore this applies. Later, a service that only the job needs must not keep
+ * others from starting.
+ */
 const RECOVERY_MS = 10 * 60_000;
 
-/** The servers that the awaited jobs depend on, also through other jobs. */
+/** The long-running services that the awaited jobs depend on, directly or through other jobs. */
 export function needsBehindJobs(view: View, needs: readonly Need[]): readonly Need[] {
   const found = new Map(needs.map((need) => [need.name, need]));
   for (const { name, condition } of found.values()) {

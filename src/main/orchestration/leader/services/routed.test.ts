@@ -30,7 +30,7 @@ async function deploy(
   await fleet.pass(20_000);
 }
 
-test('[SVC70] the old task of a routed service outlives every release that fails', async () => {
+test('[SVC70] the old task of a routed service keeps running through every kind of failed update', async () => {
   const fleet = new Fleet();
   await deploy(fleet, 'good');
   const { wanted } = fleet;
@@ -41,7 +41,7 @@ test('[SVC70] the old task of a routed service outlives every release that fails
   }
 });
 
-test('[SVC98] a task that fails beside the old one is rolled back, whatever time its node reports', async () => {
+test('[SVC98] a new task that fails while the old one still runs causes a rollback, whatever failure time its node reports', async () => {
   const fleet = new Fleet();
   await deploy(fleet, 'good');
   const { wanted } = fleet;
@@ -54,7 +54,7 @@ test('[SVC98] a task that fails beside the old one is rolled back, whatever time
   assert.equal(fleet.service?.updateStatus?.state, UpdateStatusUpdateState.ROLLBACK_COMPLETED);
 });
 
-test('[SVC70] tasks that cannot share their data, port or device do not overlap', async () => {
+test('[SVC70] old and new tasks do not run at the same time if they cannot share their data, port or device', async () => {
   const bind = { type: MountType.BIND, source: '/srv', target: '/data' };
   const cases: readonly (readonly [Variant, tasks: number])[] = [
     [{ container: { mounts: [{ ...bind, readonly: true }] } }, 2],
@@ -76,7 +76,7 @@ test('[SVC70] tasks that cannot share their data, port or device do not overlap'
   }
 });
 
-test('[SVC98] a release that cannot run beside the old task is rolled back too', async () => {
+test('[SVC98] a failed update of a routed service is also rolled back if it had to stop the old task first', async () => {
   const mounts = [{ type: MountType.BIND, source: '/srv', target: '/data' }];
   const ports = [{ targetPort: 1, publishMode: PortConfigPublishMode.HOST }];
   for (const variant of [{ container: { mounts } }, { endpoint: { ports } }]) {
@@ -95,7 +95,7 @@ test('[SVC98] a release that cannot run beside the old task is rolled back too',
   }
 });
 
-test('[SVC71] a corrected port replaces the task that waits, and no task that runs', async () => {
+test("[SVC71] changing a route's port replaces a task that still waits for its port, but no running task", async () => {
   const fleet = new Fleet();
   await deploy(fleet, 'good');
   const [old] = fleet.wanted;

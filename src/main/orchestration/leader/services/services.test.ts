@@ -22,7 +22,7 @@ test('[SVC11] slots are filled from the lowest number up', async () => {
   noErrors(w);
 });
 
-test('[SVC11] many tasks come in many short turns', async () => {
+test('[SVC11] a service with 1,000 replicas gets exactly one task per slot', async () => {
   using w = await world();
   await w.service({ mode: replicated(1000n) });
   for (let i = 0; i < 20; i += 1) await w.settle();
@@ -31,7 +31,7 @@ test('[SVC11] many tasks come in many short turns', async () => {
   noErrors(w);
 });
 
-test('[SVC11] a service of many tasks is looked at in many turns, restarts in between', async () => {
+test('[SVC11] restarts and scaling work while a new leader is still scanning a large service', async () => {
   using w = await world();
   const restart = { condition: ANY, maxAttempts: 3, delay: durationOf(0) };
   const service = await w.service({ mode: replicated(1200n), task: { restart } });
@@ -51,7 +51,7 @@ test('[SVC11] a service of many tasks is looked at in many turns, restarts in be
   noErrors(w);
 });
 
-test('[SVC11] a stored count that no service may have changes nothing, until the service is scaled', async () => {
+test('[SVC11] a stored replica count above the limit creates no tasks, until the service is scaled to a valid count', async () => {
   using w = await world();
   const service = await w.service({ mode: replicated(3n) });
   await w.run();
@@ -64,11 +64,11 @@ test('[SVC11] a stored count that no service may have changes nothing, until the
   noErrors(w);
 });
 
-test('[SVC12] scaling down keeps the spread and what runs', async () => {
+test('[SVC12] scaling down keeps the remaining tasks spread over the nodes', async () => {
   using w = await world();
   await w.node();
   const service = await w.service({ mode: replicated(4n) });
-  // Slots 1, 2 and 3 stand on node1, slot 4 on node2.
+  // Slots 1, 2 and 3 run on node1, and slot 4 on node2.
   await w.run((fact) => (fact.slot < 4 ? 'node1' : 'node2'));
   await w.update(service.id, scale(2n));
   assert.deepEqual(slots(w.wanted()), [1, 4]);
@@ -82,7 +82,7 @@ test('[SVC12] scaling down keeps the spread and what runs', async () => {
   noErrors(w);
 });
 
-test('[SVC12] scaling down keeps to what the service prefers', async () => {
+test("[SVC12] scaling down respects the service's pack and affinity preferences", async () => {
   for (const [spreadDescriptor, staying] of [
     ['pack', [2, 3]],
     ['affinity=node.id==node1', [2, 3]],
@@ -100,7 +100,7 @@ test('[SVC12] scaling down keeps to what the service prefers', async () => {
   }
 });
 
-test('[SVC13] [HIST2] tasks of a deleted service end and vanish', async () => {
+test('[SVC13] [HIST2] the tasks of a deleted service are stopped and then deleted', async () => {
   using w = await world();
   const service = await w.service({ mode: replicated(3n) });
   await w.run();
@@ -141,7 +141,7 @@ test('[SVC14] a deleted task is replaced', async () => {
   assert.notEqual(w.wanted()[0]?.id, first?.id);
 });
 
-test('[SVC15] every eligible node that matches has one task', async () => {
+test('[SVC15] a global service has one task on every active node that matches its constraints', async () => {
   using w = await world();
   await w.node({ spec: { annotations: { labels: { disk: 'ssd' } } } });
   await w.node({ spec: { availability: NodeSpecAvailability.DRAIN } });
@@ -165,7 +165,7 @@ test('[SVC15] every eligible node that matches has one task', async () => {
   noErrors(w);
 });
 
-test('[SVC16] a node that may no longer have the task loses it; a paused one keeps it', async () => {
+test('[SVC16] a drained node loses its global task, and a paused node keeps its task but gets no new one', async () => {
   using w = await world();
   await w.node();
   await w.node();

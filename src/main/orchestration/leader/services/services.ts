@@ -49,7 +49,7 @@ import { hasEnded, isDead, isWanted } from '../../../../shared/model/states.ts';
 import { isHeldByRestore } from '../../../workloads/volumes/restore-hold.ts';
 import { backupStateOf } from '../../../workloads/volumes/backup-state.ts';
 
-/** Tasks marked for removal per write. */
+/** How many tasks of a deleted service are marked for removal in one write. */
 const REMOVED_AT_ONCE = 100;
 
 export class Services implements Controller {
@@ -60,10 +60,10 @@ export class Services implements Controller {
   readonly #waits: Waits;
   /** IDs of global services; may include removed ones. */
   readonly #global = new Set<string>();
-  /** IDs of the volumes that may keep a stack stopped. */
+  /** IDs of the volumes whose restore may keep their stack's tasks stopped. */
   readonly #halting = new Set<string>();
 
-  /** @param early without it, every task is created before it is placed */
+  /** @param early enables early placement; without it, every task is created before it is placed */
   constructor(leading: Leading, calls?: NodeCalls, early?: EarlyOptions) {
     this.#leading = leading;
     this.#waits = new Waits(leading);
@@ -108,7 +108,10 @@ export class Services implements Controller {
     if (action !== 'update' || !isOf(change.old, service)) enqueue(serviceKey(service.id));
   }
 
-  /** The tasks of a volume stop for the last pass of a move, and for a restore or a failover. */
+  /**
+   * Enqueues the slots that use a changed volume: their tasks stop for a move's final copy, a
+   * restore or a failover.
+   */
   #onResource(change: Change, enqueue: Enqueue): void {
     const volume = volumeRecords.of(change);
     if (volume === undefined) return;
@@ -118,7 +121,10 @@ export class Services implements Controller {
       enqueue(slotKey(service.id, slot));
   }
 
-  /** A new leader may replay a record after its later changes, so this reads the store. */
+  /**
+   * Enqueues the tasks that a volume's restore stops. It reads the store, because a new leader may
+   * replay an old change after later ones.
+   */
   #haltStack(volumeId: string, enqueue: Enqueue): void {
     this.#leading.store.head((view) => {
       const volume = volumeRecords.get(view, volumeId);
@@ -142,7 +148,7 @@ export class Services implements Controller {
     this.#waits.onTask(row, old, enqueue);
     this.#slots.probeSlots.onTask(row, old, enqueue);
     if (this.#waits.needsReason(row) || awaitsStartGate(row, old)) this.#enqueueSlot(row, enqueue);
-    // The task that it replaces may have been kept until now.
+    // The old task may have been kept running only until its replacement had a node.
     const isPlaced = old.state < TaskState.ASSIGNED && row.state >= TaskState.ASSIGNED;
     if (isPlaced && row.desiredState === TaskState.READY) this.#enqueueSlot(row, enqueue);
     const hasRun = old.state === TaskState.RUNNING;
@@ -160,9 +166,9 @@ export class Services implements Controller {
 
   #onRemoval(row: TaskRow, enqueue: Enqueue): void {
     this.#waits.onTask(row, undefined, enqueue);
-    // The slot may now be empty, so the survey must create another.
+    // The slot may now be empty, so reconcile the whole service, which creates missing slots.
     if (isWanted(row)) enqueue(serviceKey(row.serviceId));
-    // Another task may be waiting for it to stop.
+    // Another task may be waiting for the deleted one to stop.
     else if (!hasEnded(row)) this.#enqueueSlot(row, enqueue);
   }
 
@@ -170,7 +176,7 @@ export class Services implements Controller {
     return this.#leading.store.head((view) => view.services.get(serviceId));
   }
 
-  /** @param ranMs how long the task ran, if it has just ended */
+  /** Enqueues the task's slot. @param ranMs how long the task ran, if it has just ended */
   #enqueueSlot(row: TaskRow, enqueue: Enqueue, ranMs?: number): void {
     if (row.desiredState >= TaskState.REMOVE) return;
     const service = this.#serviceOf(row);
@@ -181,7 +187,8 @@ export class Services implements Controller {
     const slot = slotOf(row, { isGlobal: isGlobal(service) });
     enqueue(slotKey(service.id, slot));
     if (ranMs === undefined || !endedByItself(row)) return;
-    // A new leader may receive this before it has reconciled the service.
+    // Open the record during an update, because a new leader may see the task end before it has
+    // reconciled the service.
     const { records } = this.#slots;
     const record = isUpdating(service) ? records.open(service) : records.get(service);
     record?.ledger.noteEnd(slot, row.id, ranMs);
@@ -228,7 +235,7 @@ export class Services implements Controller {
       return;
     }
     if (service.spec.mode === undefined || awaitsFirstRun(service)) return;
-    // Checking the dependencies enqueues this key again.
+    // Check the dependencies first, which enqueues this service again.
     if (this.#waits.isUnknown(service)) {
       enqueue(waitKey(serviceId));
       return;
@@ -261,7 +268,10 @@ export class Services implements Controller {
     }
   }
 
-  /** Reconciles a node's global slots, and the slots of its tasks if it is lost or back. */
+  /**
+   * Reconciles a node's global slots, and the slots of its other tasks if the node is lost or has
+   * returned.
+   */
   *#reconcileNode(nodeId: string, isBack: boolean, enqueue: Enqueue): Part {
     const { store } = this.#leading;
     const slots = store.head((view) => this.#slotsOfNode(view, nodeId, isBack));
@@ -303,10 +313,13 @@ const awaitsStartGate = (row: TaskRow, old: TaskRow): boolean =>
   hasJustPrepared(row, old) &&
   (mountsOf(row.shared().spec).length > 0 ||
     writesSharableData(row.shared().spec) ||
-    // Its image may declare a volume.
+    // With Compose's defaults, a volume that only the image declares counts too.
     hasComposeDefaults(row.shared().serviceAnnotations));
 
-/** Uses the node's clock, since reports may be late. 0 if the task was never seen running. */
+/**
+ * How long a task ran, by the node's clock, since reports may be late. 0 if it was never seen
+ * running.
+ */
 const ranMsOf = (ended: TaskRow, before: TaskRow): number =>
   before.state === TaskState.RUNNING ? ended.statusAtMs - before.statusAtMs : 0;
 

@@ -1,4 +1,7 @@
-/** The pulls for new tasks that find no node while the tasks that they replace run (SVC81). */
+/**
+ * Pulls a new task's image on the old task's node, if the new task finds no node while the old one
+ * runs (SVC81).
+ */
 import { whyOf } from '../../../../shared/kit/why.ts';
 import type { Service } from '../../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
@@ -7,15 +10,17 @@ import { PULLED, type Pull } from './core/handover.ts';
 
 export type Puller = {
   readonly canPull: (nodeId: string) => boolean;
-  /** Resolves with why the node lacks the service's image; empty if it has it. */
+  /**
+   * Pulls the service's image on a node. Resolves with the error, or an empty string on success.
+   */
   readonly pull: (nodeId: string, service: Service) => Promise<string>;
 };
 
 export class SlotPulls {
   readonly #puller: Puller | undefined;
-  /** By the ID of the new task, while it has no node. */
+  /** The state of each pull, by the ID of the new task, until that task has a node. */
   readonly #pulls = new Map<string, Pull>();
-  /** The calls in progress. Slots on the same node share one. */
+  /** The pull requests in progress. Slots of one service on the same node share a request. */
   readonly #calls = new Map<string, Promise<string>>();
 
   constructor(puller: Puller | undefined) {
@@ -33,7 +38,10 @@ export class SlotPulls {
     return this.#pulls.get(taskId)?.isDone === false;
   }
 
-  /** Begins the task's pull unless that has happened. @param wake called when it has ended */
+  /**
+   * Returns the state of the task's pull, starting it on the first call. @param wake called when
+   * the pull ends
+   */
   of(taskId: string, nodeId: string, service: Service, wake: () => void): Pull {
     const known = this.#pulls.get(taskId);
     if (known !== undefined) return known;

@@ -30,7 +30,7 @@ async function running(spec: Init<ServiceSpec>): Promise<Fleet> {
   return fleet;
 }
 
-/** An update that has been blocked for 50 s because no node takes a new task. */
+/** Returns a cluster whose update has been blocked for 50 s, because no node takes a new task. */
 async function blocked(spec: Init<ServiceSpec>): Promise<Fleet> {
   const fleet = await running(spec);
   fleet.roomPerNode = 0;
@@ -72,7 +72,7 @@ test('[SVC40] a blocked update is reported after the deadline, and continues whe
   }
 });
 
-test('[SVC40] the report is written once, and a new leader keeps it', async () => {
+test('[SVC40] a stall is written to the update status once, and a new leader does not rewrite it', async () => {
   const fleet = await blocked(specOf(START_FIRST));
   await fleet.pass(20_000);
   const reported = fleet.service;
@@ -83,7 +83,7 @@ test('[SVC40] the report is written once, and a new leader keeps it', async () =
   assert.deepEqual(fleet.service, reported);
 });
 
-test('[SVC40] the advice fits the cause, and follows it when it changes', async () => {
+test("[SVC40] a stall's message gives advice for its cause, and changes when the cause does", async () => {
   const port = 'no suitable node (host-mode port already in use on 3 nodes)';
   const constraint = 'no suitable node (scheduling constraints not satisfied on 3 nodes)';
   for (const [order, state, err, advice] of [

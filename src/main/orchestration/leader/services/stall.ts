@@ -14,13 +14,17 @@ import {
 import { type Part, rowsOf } from '../rows.ts';
 import type { Slots } from './slots.ts';
 
-/** Slots read before yielding. */
+/** How many slots are read before yielding to the event loop. */
 const SLOTS_AT_ONCE = 200;
 
-/** For an update that waits only for its busy slots. Returns when to check again. */
+/**
+ * Reports or clears a stall of an update that waits only for new tasks to run. Returns when to
+ * check again.
+ */
 export function* checkStall(slots: Slots, service: Service, ledger: Ledger): Part<number> {
   const { env } = slots.leading;
-  // A new leader waits too: until the nodes have reconnected, the scheduler's reasons are misleading.
+  // The deadline restarts under a new leader: until the nodes have reconnected, the scheduler's
+  // reasons are misleading.
   const changedMs = Math.max(slots.ledSinceMs, millisOf(service.meta.updatedAt), ledger.settledMs);
   const earliestMs = changedMs + PROGRESS_DEADLINE_MS;
   if (stallOf(service.updateStatus) === undefined && env.nowMs() < earliestMs) return earliestMs;
@@ -35,7 +39,9 @@ export function* checkStall(slots: Slots, service: Service, ledger: Ledger): Par
   return env.nowMs() + PROGRESS_DEADLINE_MS;
 }
 
-/** Undefined unless every busy slot is blocked. */
+/**
+ * Returns why the slots that are being updated are blocked, or undefined unless all of them are.
+ */
 function* blockageOfAll(
   { leading, pulls }: Slots,
   { id }: Service,
@@ -57,7 +63,10 @@ function* blockageOfAll(
   return all;
 }
 
-/** Writes the reason, or removes it if undefined. Does nothing if the spec has changed since it was read. */
+/**
+ * Writes the stall's reason to the update status, or removes it if undefined. Does nothing if the
+ * spec has changed since it was read.
+ */
 export function* reportStall(slots: Slots, read: Service, reason: string | undefined): Part {
   const service = slots.current(read);
   if (service?.updateStatus === undefined || stallOf(service.updateStatus) === reason) return;

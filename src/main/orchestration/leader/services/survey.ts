@@ -1,4 +1,7 @@
-/** Surveys all slots of a service when it is created or changed, and after a leader change. */
+/**
+ * Scans all slots of a service, and adds, removes or reconciles them. This *survey* runs when the
+ * service is created or changed, and after a leader change.
+ */
 import { REPLICAS_MAX } from '../../../../shared/model/limits.ts';
 import type { Service } from '../../../../shared/wire/gen/objects.ts';
 import { holderSlotsOf } from '../../../workloads/volumes/bindings.ts';
@@ -11,7 +14,7 @@ import { eachTask, type Part } from '../rows.ts';
 import { isUpdating, type Slots } from './slots.ts';
 import { keptSlotsOf } from '../../../workloads/volumes/node-data/kept-volumes.ts';
 
-/** Ends early if the service changes, which triggers another survey. */
+/** Ends early if the service changes, because that triggers another scan. */
 export function* surveyService(slots: Slots, service: Service, enqueue: Enqueue): Part {
   const { leading, records } = slots;
   records.beginSurvey(service.id);
@@ -39,15 +42,18 @@ export function* surveyService(slots: Slots, service: Service, enqueue: Enqueue)
     const record = records.open(service);
     record.held = survey.held;
     record.ledger.busy.clear();
-    // Slots count as busy until reconciled. Those with only an earlier run's tasks are free.
+    // A job's slots count as in progress until they are reconciled, except those with only an
+    // earlier run's tasks.
     for (const slot of unsure) if (survey.held.has(Number(slot))) record.ledger.busy.add(slot);
   }
   const left = Iterator.from(unsure).filter((slot) => !surplus.has(slot));
   yield* slots.reconcileAll(service, left, enqueue);
   if (slots.current(service) === undefined) return;
-  // Validation accepts no larger number; a stored service that has one keeps its slots.
+  // Validation rejects a larger replica count. A service that is already stored with one gets no
+  // new slots.
   if (wanted !== undefined && wanted <= REPLICAS_MAX) {
-    // A service that starts again gets the slots that have its data, whatever their numbers.
+    // A service that was stopped first gets back the slots that have its data, whatever their
+    // numbers.
     const withData = store
       .head((view) => keptSlotsOf(view, service))
       .filter((slot) => !survey.held.has(slot))

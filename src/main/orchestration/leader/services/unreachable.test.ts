@@ -19,7 +19,7 @@ const desired = (w: World): readonly TaskState[] =>
     .map((task) => task.desired)
     .toSorted((a, b) => a - b);
 
-/** One replica whose node is down for this reason. */
+/** Returns a cluster with one replica, whose node was marked down with this message. */
 async function givenUp(message: string): Promise<World> {
   const w = await world();
   await w.service({ mode: replicated(1n) });
@@ -31,7 +31,7 @@ async function givenUp(message: string): Promise<World> {
 }
 
 for (const mode of [replicated(1n), global]) {
-  test(`[LIVE8] a ${mode.case} task of a held node is kept until the hold ends`, async () => {
+  test(`[LIVE8] a ${mode.case} task on a down node is kept while the leader holds that node, and not after the hold ends`, async () => {
     using w = await world();
     await w.service({ mode });
     await w.run();
@@ -44,7 +44,7 @@ for (const mode of [replicated(1n), global]) {
   });
 }
 
-test('[LIVE8] draining a held node replaces its tasks', async () => {
+test('[LIVE8] draining a down node replaces its tasks even while the leader holds that node', async () => {
   using w = await world();
   await w.service({ mode: replicated(1n) });
   await w.run();
@@ -81,11 +81,11 @@ for (const message of [NODE_MESSAGE.lost, outageMessage({ reason: 'no response',
   });
 }
 
-test('[LIVE9] a task is kept although its slot has a newer task that was given up', async () => {
+test('[LIVE9] a task on a lost node is kept even if its slot has a newer task that was shut down', async () => {
   using w = await givenUp(NODE_MESSAGE.lost);
   const [kept] = w.running();
   const newer = w.tasks().find((task) => task.id !== kept?.id) ?? assert.fail();
-  // As after a start-first update that was rolled back.
+  // Shut down the newer task, as the rollback of a start-first update would.
   w.stop();
   await w.store.update((tx) => tx.tasks.patch(newer.id, { desiredState: SHUTDOWN }));
   w.lead();
@@ -97,7 +97,7 @@ test('[LIVE9] a task is kept although its slot has a newer task that was given u
   assert.deepEqual(desired(w), [RUNNING, SHUTDOWN]);
 });
 
-test('[LIVE9] a task is kept if its replacement was placed beside it during a short return', async () => {
+test('[LIVE9] a task on a lost node is kept if its replacement was assigned to the same node during a short return', async () => {
   using w = await givenUp(NODE_MESSAGE.lost);
   const [kept] = w.running();
   const next = w.tasks().find((task) => task.id !== kept?.id) ?? assert.fail();

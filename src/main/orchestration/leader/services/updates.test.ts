@@ -43,7 +43,7 @@ test('[SVC5] an update replaces one slot after the other and completes', async (
   noErrors(w);
 });
 
-test('[SVC5] an update of tasks that no node has yet replaces them at once', async () => {
+test('[SVC5] an update replaces unassigned tasks at once', async () => {
   using w = await world();
   const service = await w.service({ mode: replicated(1n) });
   const [old] = w.wanted();
@@ -55,7 +55,7 @@ test('[SVC5] an update of tasks that no node has yet replaces them at once', asy
   noErrors(w);
 });
 
-test('[SVC5] an update of all at once replaces more tasks than one entry of the log can hold', async () => {
+test('[SVC5] an update with unlimited parallelism replaces more tasks than fit in one raft entry', async () => {
   using w = await world();
   const count = 1200;
   const container = { image: 'busybox', env: [`TEXT=${'x'.repeat(4000)}`] };
@@ -81,7 +81,7 @@ test('[SVC5] an update of all at once replaces more tasks than one entry of the 
   noErrors(w);
 });
 
-test('[SVC7] start-first never has less than one running', async () => {
+test('[SVC7] a start-first update always keeps a task running', async () => {
   using w = await world();
   const service = await w.service({
     mode: replicated(1n),
@@ -93,7 +93,7 @@ test('[SVC7] start-first never has less than one running', async () => {
   assert.equal(w.wanted().length, 2);
   assert.ok(w.wanted().some((t) => t.id === old?.id));
   await w.run();
-  // The old one stays until the new one is proven.
+  // The old task stays until the new one has passed the monitor period.
   await w.pass(4500);
   assert.equal(w.running().length, 2);
   await w.pass(1000);
@@ -133,7 +133,7 @@ test('[SVC18] a failing update pauses or rolls back', async () => {
   }
 });
 
-test('[SVC7] a start-first update comes to its end, also of a global service', async () => {
+test('[SVC7] a start-first update of a replicated or global service completes without reducing the running tasks', async () => {
   for (const mode of [replicated(1n), replicated(4n), global]) {
     using w = await world();
     await w.node();
@@ -162,7 +162,7 @@ test('[SVC7] a start-first update comes to its end, also of a global service', a
   }
 });
 
-test('[SVC7] with start-first an old task ends only when its successor runs', async () => {
+test('[SVC7] with start-first, an old task is stopped only once its replacement runs', async () => {
   for (const condition of [ANY, NONE]) {
     using w = await world();
     const service = await w.service({
@@ -194,7 +194,7 @@ test('[SVC7] with start-first an old task ends only when its successor runs', as
   }
 });
 
-test('[SVC18] a rollback of tasks that are not restarted and fail too comes to an end', async () => {
+test('[SVC18] a rollback completes even if its tasks fail too and are not restarted', async () => {
   for (const mode of [replicated(2n), global]) {
     using w = await world();
     const monitor = durationOf(1000);
@@ -220,7 +220,7 @@ test('[SVC18] a rollback of tasks that are not restarted and fail too comes to a
   }
 });
 
-test('[SVC112] an update starts the new version where the old one has ended for good', async () => {
+test('[SVC112] an update starts the new version in slots whose old task has ended permanently', async () => {
   for (const mode of [replicated(2n), global]) {
     using w = await world();
     const service = await w.service({ mode, task: { restart: { condition: NONE } } });
@@ -240,7 +240,7 @@ test('[SVC112] an update starts the new version where the old one has ended for 
   }
 });
 
-test('[SVC16] a paused node keeps its global task through an update, and holds nobody up', async () => {
+test('[SVC16] a paused node keeps its global task through an update, without blocking it', async () => {
   using w = await world();
   await w.node();
   await w.node();

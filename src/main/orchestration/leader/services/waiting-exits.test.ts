@@ -13,7 +13,10 @@ import { replicated } from './testing/words.ts';
 const { UPDATING, COMPLETED, ROLLBACK_COMPLETED } = UpdateStatusUpdateState;
 const WAITING = { [EXITED_WAITING_LABEL]: 'true' };
 
-/** An update whose tasks have exited for 40 s, across an election. */
+/**
+ * Returns a cluster whose update's tasks have kept exiting for 40 s while another service starts,
+ * with an election halfway.
+ */
 async function waitingUpdate(maxAttempts = 0): Promise<Fleet> {
   const fleet = new Fleet();
   const annotations = { labels: { [DEFAULTS_LABEL]: COMPOSE_DEFAULTS } };
@@ -54,7 +57,7 @@ test('[MNG84] an update waits for a task that exits until its broker listens', a
   assert.equal(fleet.running('new'), 1);
 });
 
-test('[MNG84] the update fails if the task still exits afterwards, or has no attempt left', async () => {
+test('[MNG84] the update fails if the task still exits after the other service has started, or has used up max_attempts', async () => {
   const crashing = await waitingUpdate();
   await exitFor(crashing, 30, {});
   for (const fleet of [crashing, await waitingUpdate(2)]) {

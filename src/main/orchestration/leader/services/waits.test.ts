@@ -35,7 +35,7 @@ const job = (maxAttempts = 0): Init<ServiceSpec> => ({
   task: { restart: { condition: ON_FAILURE, delay: durationOf(100), maxAttempts } },
 });
 
-/** States of the tasks that are meant to run, and what they say. */
+/** The state and error message of each task that is meant to run. */
 const printed = (fleet: Fleet, name = 'web'): readonly string[] =>
   fleet.store.head((view) =>
     view.tasks
@@ -47,7 +47,7 @@ const printed = (fleet: Fleet, name = 'web'): readonly string[] =>
 const remove = (fleet: Fleet, name: string): Promise<void> =>
   fleet.write((tx) => tx.services.remove(name));
 
-test('[SVC20] tasks prepare, say what they wait for, and start once it is healthy', async () => {
+test('[SVC20] tasks prepare, report the dependency that they wait for, and start once it is healthy', async () => {
   const fleet = new Fleet();
   void fleet.apply('a', waiting({ db: 'healthy' }));
   await fleet.pass(2000);
@@ -82,7 +82,7 @@ test("[DOC123] a task that runs without having passed its image's check is not h
   assert.deepEqual(printed(fleet), [`${TaskState.RUNNING}: `]);
 });
 
-test('[SVC20] a service may wait for others to have started or completed, and for several', async () => {
+test('[SVC20] a service can wait for several others, each to have started, be healthy or have completed', async () => {
   const fleet = new Fleet();
   const healthcheck = { test: ['CMD', 'true'] };
   const runtime = { case: 'container', value: { image: 'late 60000', healthcheck } } as const;
@@ -99,7 +99,7 @@ test('[SVC20] a service may wait for others to have started or completed, and fo
   assert.deepEqual(printed(fleet, 'late'), ['ready: waits for cache to be healthy']);
 });
 
-test("[SVC126] with Compose's defaults, a checked task has started once it has a process", async () => {
+test("[SVC126] with Compose's defaults, a task with a health check counts as started once it has a process", async () => {
   const fleet = new Fleet(1n, 1);
   await fleet.pass(100);
   await fleet.write((tx) => {
@@ -153,7 +153,7 @@ for (const condition of ['started', 'healthy']) {
   });
 }
 
-test('[SVC20] what can never be is said', async () => {
+test('[SVC20] a waiting task reports a dependency that has failed, never completes or is circular', async () => {
   const fleet = new Fleet();
   void fleet.apply('crash 100', job(1), 'migrate');
   void fleet.apply('a', waiting({ migrate: 'completed' }, 1));
@@ -171,7 +171,7 @@ test('[SVC20] what can never be is said', async () => {
   assert.equal(fleet.running(), 1, 'another run of the job completes');
 });
 
-test('[SVC21] what runs goes on when what it waited for is gone; a task that follows waits', async () => {
+test('[SVC21] running tasks continue when their dependency is removed, but a replacement waits', async () => {
   const fleet = new Fleet();
   void fleet.apply('a', replicas(1), 'db');
   void fleet.apply('a', waiting({ db: 'healthy' }));
@@ -188,7 +188,7 @@ test('[SVC21] what runs goes on when what it waited for is gone; a task that fol
   assert.equal(fleet.running(), 2, fleet.print());
 });
 
-test('[SVC21] an update ends what runs only once the new tasks may start', async () => {
+test("[SVC21] an update stops running tasks only once the new tasks' dependencies are met", async () => {
   for (const order of [STOP_FIRST, START_FIRST]) {
     const fleet = new Fleet();
     void fleet.apply('a', replicas(1), 'db');
@@ -211,7 +211,7 @@ test('[SVC21] an update ends what runs only once the new tasks may start', async
   }
 });
 
-test('[SVC21] an update of tasks that wait replaces them, and may end the waiting', async () => {
+test('[SVC21] an update replaces tasks that wait for a dependency, and starts them if it removes the dependency', async () => {
   const fleet = new Fleet();
   void fleet.apply('a', waiting({ db: 'healthy' }));
   await fleet.pass(5000);
@@ -223,7 +223,7 @@ test('[SVC21] an update of tasks that wait replaces them, and may end the waitin
   assert.equal(fleet.running('b'), 2, fleet.print());
 });
 
-test('[SVC127] a job waits too, and one that runs once counts when it has ended well', async () => {
+test('[SVC127] a job can have dependencies, and a one-shot service counts as completed once its tasks have succeeded', async () => {
   const fleet = new Fleet();
   const once = { restart: { condition: ON_FAILURE, delay: durationOf(100) } };
   void fleet.apply('done 3000', { ...replicas(2), task: once }, 'seed');
@@ -237,7 +237,7 @@ test('[SVC127] a job waits too, and one that runs once counts when it has ended 
   assert.deepEqual(printed(fleet), Array(2).fill(`${TaskState.COMPLETE}: `));
 });
 
-test('[SVC127] an earlier task with the same spec does not complete for the current one', async () => {
+test('[SVC127] an earlier completed task with the same spec does not satisfy a dependency on the current run', async () => {
   for (const fails of [true, false]) {
     const fleet = new Fleet();
     const task = { restart: { condition: RestartPolicyRestartCondition.NONE } };
@@ -255,7 +255,7 @@ test('[SVC127] an earlier task with the same spec does not complete for the curr
   }
 });
 
-test('[SVC127] a return to a completed spec ends the wait once the task in between has ended', async () => {
+test("[SVC127] a dependency that returns to a completed spec counts as completed once the intermediate version's task has ended", async () => {
   for (const order of [STOP_FIRST, START_FIRST]) {
     for (const between of ['reject', 'crash 100', 'late 900000']) {
       const fleet = new Fleet();
@@ -271,7 +271,7 @@ test('[SVC127] a return to a completed spec ends the wait once the task in betwe
   }
 });
 
-test('[SVC7] a completed task replaces a stuck one only if another service awaits its completion', async () => {
+test('[SVC7] a new task that completes replaces a running one only if another service awaits its completion', async () => {
   for (const [order, condition] of [
     [START_FIRST, 'completed'],
     [STOP_FIRST, 'completed'],
@@ -293,7 +293,7 @@ test('[SVC7] a completed task replaces a stuck one only if another service await
   }
 });
 
-test('[SVC127] a global job that has used up its attempts on a node still blocks once that node is drained', async () => {
+test('[SVC127] a global job that has used up its attempts on a node still blocks its dependents after that node is drained', async () => {
   const fleet = new Fleet();
   fleet.store.watch(({ changes }) => {
     for (const { kind, object } of changes) {

@@ -33,13 +33,22 @@ type Labels = Service['spec']['annotations']['labels'];
 
 type Waiting = {
   readonly needs: readonly Need[];
-  /** The task spec, if the service awaits a job: an earlier run may have completed for it. */
+  /**
+   * The service's task spec, if it awaits a job, because an earlier run may have completed for that
+   * spec.
+   */
   readonly task: TaskSpec | undefined;
   /** IDs of the services that it depends on. */
   readonly ids: Set<string>;
-  /** The jobs that block new tasks. Empty if another dependency does too. */
+  /**
+   * The specs of the jobs that block new tasks. Empty if a dependency of another kind blocks them
+   * too.
+   */
   jobs: readonly ServiceSpec[];
-  /** The obstacle: empty if none, undefined until it is known. */
+  /**
+   * The message that says what new tasks wait for: empty if nothing, undefined until it was
+   * checked.
+   */
   text: string | undefined;
 };
 
@@ -55,7 +64,10 @@ export function isAwaited(view: View, { spec }: Service): boolean {
   return view.services.find('awaits', name).some((other) => needsOf(labelsOf(other)).some(isNeed));
 }
 
-/** Such a service must not keep its dependents from starting on another host (BIND25). */
+/**
+ * Whether the service is tied to a host that it monitors, and that host is unavailable. It must
+ * then not block its dependents (BIND25).
+ */
 function watchesUnavailableHost(view: View, service: Service): boolean {
   if (!staysOnWatchedHost(service.spec)) return false;
   const last = volumeHolderIn(view, service, view.tasks.byService(service.id));
@@ -66,7 +78,10 @@ function watchesUnavailableHost(view: View, service: Service): boolean {
 const waitsForPort = (row: TaskRow): boolean =>
   isWanted(row) && row.state === TaskState.STARTING && taskCause(row) === 'port-wait';
 
-/** The service may be the one that listens on the port for which the other's task waits (SVC132). */
+/**
+ * Whether `service` joins the network namespace of `other`, whose task waits for a port that
+ * `service` may be the one to open (SVC132).
+ */
 function mayServePortOf(view: View, service: Service, other: Service): boolean {
   const joinsNetwork = joinsOf(containerLabelsOf(service.spec.task)).some(
     (join) => join.namespace === 'network' && join.service === other.spec.annotations.name,
@@ -108,7 +123,10 @@ export class Waits {
     for (const [id, { ids }] of this.#waiting) if (ids.has(row.serviceId)) enqueue(waitKey(id));
   }
 
-  /** Whether a waiting READY task lacks the current obstacle, or its node has overwritten it. */
+  /**
+   * Whether a READY task's error does not show what it currently waits for, for example because its
+   * node overwrote it.
+   */
   needsReason({ serviceId, state, desiredState, err }: TaskRow): boolean {
     if (this.#waiting.size === 0 || state !== TaskState.READY) return false;
     if (desiredState !== TaskState.READY) return false;
@@ -128,7 +146,10 @@ export class Waits {
     return (isCurrent ? waiting.text : undefined) ?? 'waiting while dependencies are checked';
   }
 
-  /** Whether an old task's spec may start although new tasks wait; undefined unless the service awaits a job. */
+  /**
+   * Returns a test for whether an old task may restart while new tasks wait for a job. Undefined
+   * unless the service awaits a job.
+   */
   inForceTest(service: Service): ((row: TaskRow) => boolean) | undefined {
     const waiting = this.#waiting.get(service.id);
     if (waiting?.task === undefined) return undefined;
@@ -136,7 +157,7 @@ export class Waits {
     return (row) => jobs.length > 0 && jobs.every((job) => hasCompletedFor(job, row.shared().spec));
   }
 
-  /** Checks a service's dependencies, and enqueues the service if the obstacle has changed. */
+  /** Checks a service's dependencies, and enqueues the service if what it waits for has changed. */
   *reconcile(serviceId: string, enqueue: Enqueue): Part {
     const service = this.#leading.store.head((view) => view.services.get(serviceId));
     if (service === undefined) return;
@@ -157,7 +178,8 @@ export class Waits {
     waiting.text = text;
     enqueue(serviceKey(serviceId));
     if (text === '') return;
-    // A dependency may have kept an old task because nothing awaited its completion before (SVC7).
+    // Reconcile awaited start-first services again: one may have kept its old task only because
+    // nothing awaited its completion (SVC7).
     for (const { name, condition } of waiting.needs) {
       const other = this.#leading.store.head((view) => view.services.byName(name));
       if (condition === 'completed' && other && rulesOf(other).startsFirst)
@@ -165,7 +187,10 @@ export class Waits {
     }
   }
 
-  /** Also follows the services that are not being restored now, since a restore stops their tasks. */
+  /**
+   * Returns the awaited jobs' dependencies that start on restored data. It also watches their other
+   * dependencies, since a later restore stops their tasks.
+   */
   #restoredNeeds({ needs, ids }: Waiting): readonly Need[] {
     const { store, env } = this.#leading;
     return store.head((view) =>
@@ -211,7 +236,7 @@ export class Waits {
     const { runs, hasStarted } = progress;
     const rules = rulesOf(other);
     const ends = runsToEnd(other.spec);
-    // A stopped service has no replicas, all of which have completed.
+    // A stopped service has zero replicas, which would otherwise count as all completed.
     const isOver = rules.isHalted ? outcome.kind === 'open' && !progress.isBusy : rules.isStopped;
     if (condition === 'completed' && isOver)
       return { is: 'there', runs, hasStarted, ends, outcome: STOPPED };

@@ -1,21 +1,26 @@
-/** Lets large waves of drafts take turns, so that other work never queues behind all of them (SVC129). */
+/**
+ * Admits large batches (*waves*) of early placement a few at a time, so that other work never
+ * queues behind all of them (SVC129).
+ */
 import type { Part } from '../rows.ts';
 
 type Waiting = { readonly size: number; readonly admit: () => void };
 
 export class WaveQueue {
   readonly #draftsMax: number;
-  /** Smallest first, and then oldest first. */
+  /** The waiting batches, smallest first, and then oldest first. */
   readonly #waiting: Waiting[] = [];
-  /** The drafts of the waves that were admitted, and have not ended. */
+  /** The total size of the batches that were admitted and have not ended. */
   #drafts = 0;
 
-  /** No further wave begins while the open ones have `draftsMax` drafts. */
+  /**
+   * @param draftsMax no further batch is admitted while the running ones have this many draft tasks
+   */
   constructor(draftsMax: number) {
     this.#draftsMax = draftsMax;
   }
 
-  /** Runs a wave of `size` drafts when its turn has come. */
+  /** Waits until a batch of `size` draft tasks is admitted, and then runs it. */
   *inTurn<T>(size: number, wave: Part<T>): Part<T> {
     const { promise, resolve: admit } = Promise.withResolvers<void>();
     const own = { size, admit };
@@ -26,7 +31,7 @@ export class WaveQueue {
       if (this.#waiting.includes(own)) yield promise;
       return yield* wave;
     } finally {
-      // A reconcile can also end while it waits.
+      // The reconcile may have been cancelled while the batch was still waiting.
       const place = this.#waiting.indexOf(own);
       if (place === -1) this.#drafts -= size;
       else this.#waiting.splice(place, 1);

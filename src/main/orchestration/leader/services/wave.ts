@@ -1,4 +1,7 @@
-/** Begins a wave of an update. Where that is possible, its tasks are created with their nodes (SVC104). */
+/**
+ * Begins the next batch (*wave*) of an update's slots. Where possible, its tasks are created
+ * already assigned to nodes (SVC104).
+ */
 import type { Service } from '../../../../shared/wire/gen/objects.ts';
 import type { TaskState } from '../../../../shared/wire/gen/types.ts';
 import type { Enqueue } from '../../../cluster/store/controller.ts';
@@ -18,7 +21,7 @@ export function* beginWave(slots: Slots, service: Service, ledger: Ledger, wave:
   const asked = { mayBegin: true, othersServe: due.size - dueFirst.size > serving.length };
   ledger.beginWave(begin);
   yield* createPlaced(slots, service, wave, asked);
-  // Records the new tasks in the ledger, and begins the slots that got none.
+  // Record the new tasks in the update's state, and create tasks for the slots that got none.
   const current = slots.current(service);
   if (current !== undefined) yield* slots.reconcileAll(current, begin, enqueue, asked);
 }
@@ -29,7 +32,10 @@ function additionOf({ isPair, steps }: SlotPlan): TaskState | undefined {
   return isPair && steps.length === 1 && step?.kind === 'create' ? step.desired : undefined;
 }
 
-/** Does nothing if any slot stops a task, because that would change the placement of the others. */
+/**
+ * Creates the batch's new tasks with their nodes. Does nothing if any slot stops a task, because
+ * that would change the placement of the others.
+ */
 function* createPlaced(
   slots: Slots,
   service: Service,
@@ -54,7 +60,8 @@ function* createPlaced(
     if (additionOf(plan) !== common) return undefined;
     return taskLabels(ports.labelsOf(service), succession, trial);
   };
-  // Placement sees only commits, and must know of the tasks that were stopped before this wave.
+  // Wait for earlier writes to commit: placement sees only commits, and must know which tasks were
+  // stopped.
   yield leading.store.settled();
   yield* early.place({ service, desired: () => common, isCurrent, enqueue, labelsOf }, begin);
 }

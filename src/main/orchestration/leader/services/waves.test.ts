@@ -21,15 +21,15 @@ async function waves(startMs: Fleet['startMs']): Promise<number[]> {
   return sizes;
 }
 
-test('[SVC87] tasks that start at nearly the same time stay one wave', async () => {
+test("[SVC87] if a batch's tasks start at nearly the same time, the next batch is full-sized", async () => {
   assert.deepEqual(await waves(() => 2000), [50, 50, 50]);
 });
 
-test('[SVC87] a task that does not start keeps only its own permit', async () => {
+test('[SVC87] a task that does not start reduces later batches by only one', async () => {
   assert.deepEqual(await waves(({ slot }) => (slot === 1 ? 60_000 : 2000)), [50, 49, 49, 2]);
 });
 
-test('[SVC87] tasks that start one after the other do not prolong the wait', async () => {
+test('[SVC87] the next batch does not wait for tasks that start one after another', async () => {
   const [first, second] = await waves(({ slot }) => slot * 150);
   assert.equal(first, 50);
   assert.ok(second !== undefined && second <= 3, `the second wave has ${second} tasks`);

@@ -39,7 +39,10 @@ export function desiredAndCompleted(
   };
 }
 
-/** The nodes where a task is meant to run, or would be if it had not ended permanently. */
+/**
+ * The nodes where a global service should have a task, including those whose task has ended and is
+ * not restarted.
+ */
 function wantedNodes(view: View, tasks: readonly TaskRow[], rules: Rules): ReadonlySet<SlotKey> {
   const isOpen = ({ nodeId }: TaskRow): boolean => gateOf(view.nodes.get(nodeId), rules) === 'open';
   const counting = tasks.filter(
@@ -47,7 +50,7 @@ function wantedNodes(view: View, tasks: readonly TaskRow[], rules: Rules): Reado
   );
   const nodes = new Set(counting.map(({ nodeId }) => nodeId));
   if (!rules.isJob) return nodes;
-  // A job's final failure outlasts a drain or the loss of the node.
+  // A job's task that has failed permanently still counts after its node is drained or lost.
   for (const [nodeId, rows] of Map.groupBy(tasks, (task) => task.nodeId))
     if (!restartOf(newestFirst(rows), rules).again) nodes.add(nodeId);
   return nodes;

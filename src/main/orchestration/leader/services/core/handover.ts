@@ -1,15 +1,23 @@
-/** When a stop-first update may stop a running task: once the image of its successor is on the node (SVC80, SVC81). */
+/**
+ * Decides when a stop-first update may stop a running task: once the new task's image is on the
+ * node (SVC80, SVC81).
+ */
 import { isDead } from '../../../../../shared/model/states.ts';
 import type { Node } from '../../../../../shared/wire/gen/objects.ts';
 import { NodeStatusState, TaskState } from '../../../../../shared/wire/gen/types.ts';
 import type { TaskRow } from '../../../../cluster/store/view.ts';
 
-/** A task that has neither a node nor an error after this long may be waiting for its predecessor too. */
+/**
+ * A new task that has neither a node nor an error after this long may need something that the old
+ * task holds.
+ */
 const UNPLACED_MS = 10_000;
-/** No change of the slot announces that a node has reconnected to a new leader. */
+/**
+ * How often to check whether a node has reconnected to a new leader, since that changes no task.
+ */
 const RECONNECT_POLL_MS = 1000;
 
-/** `error` says why the node lacks the image. */
+/** The state of an image pull on a node. `error` is empty unless the pull failed. */
 export type Pull = { readonly isDone: boolean; readonly error: string };
 
 export const PULLED: Pull = { isDone: true, error: '' };
@@ -17,7 +25,7 @@ export const PULLED: Pull = { isDone: true, error: '' };
 export type Handover =
   | { readonly kind: 'stop' }
   | { readonly kind: 'wait'; readonly untilMs: number }
-  /** The successor has failed before it had a node. */
+  /** The new task's image cannot be pulled, so it is rejected and the old task keeps running. */
   | { readonly kind: 'reject'; readonly err: string };
 
 export const STOP: Handover = { kind: 'stop' };
@@ -25,12 +33,17 @@ const WAIT: Handover = { kind: 'wait', untilMs: Infinity };
 
 type Context = {
   readonly nodeOf: (row: TaskRow) => Node | undefined;
-  /** Has that node pull the task's image, once. */
+  /**
+   * Asks a node to pull the task's image, unless it was asked before, and returns the pull's state.
+   */
   readonly pull: ((row: TaskRow, nodeId: string) => Pull) | undefined;
   readonly nowMs: number;
 };
 
-/** Whether stopping the task early would cost anything. */
+/**
+ * Whether the old task runs on a node that is not down, so that stopping it early would cause
+ * downtime.
+ */
 export const isWorthKeeping = (old: TaskRow, { nodeOf }: Pick<Context, 'nodeOf'>): boolean =>
   old.state === TaskState.RUNNING && !isDead(nodeOf(old));
 
@@ -41,7 +54,8 @@ export function handoverOf(old: TaskRow, next: TaskRow, context: Context): Hando
   if (next.state >= TaskState.ASSIGNED) return WAIT;
   const untilMs = next.createdAtMs + UNPLACED_MS;
   if (next.err === '' && nowMs < untilMs) return { kind: 'wait', untilMs };
-  // It may need what the old task holds, and then gets that task's node.
+  // The new task may need what the old one holds, and would then go to the same node, so pull there
+  // first.
   const node = nodeOf(old);
   if (node?.status.state !== NodeStatusState.READY)
     return { kind: 'wait', untilMs: nowMs + RECONNECT_POLL_MS };
@@ -51,7 +65,8 @@ export function handoverOf(old: TaskRow, next: TaskRow, context: Context): Hando
   const { runtime } = next.shared().spec;
   const image = runtime?.case === 'container' ? runtime.value.image : '';
   const hostname = node.description?.hostname ?? node.id;
-  // The first words are Docker Engine's, by which the cause is recognized.
+  // The message starts with Docker Engine's own text, from which `taskCause` recognizes the
+  // failure.
   const err = `No such image: ${image} (pulling it failed: ${error}) (node ${hostname})`;
   return { kind: 'reject', err };
 }

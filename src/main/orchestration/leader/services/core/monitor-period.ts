@@ -19,13 +19,19 @@ export type Watch = {
   readonly nowMs: number;
 };
 
-/** Whether a monitored task was reported as running only to an earlier leader. */
+/**
+ * Whether a task in its monitor period was last reported before this leader's term, so that it may
+ * have failed since.
+ */
 export const isUnconfirmed = (
   row: TaskRow,
   { monitorMs, ledSinceMs }: Omit<Watch, 'nowMs'>,
 ): boolean => monitorMs > 0 && lastReportMs(row) < ledSinceMs;
 
-/** When a node will have reported to this leader or, if it is absent, when to check again. */
+/**
+ * When a node will have reported its tasks to this leader or, if it has not reconnected, when to
+ * check again.
+ */
 export function reportedAtMs(
   node: Node | undefined,
   { ledSinceMs, nowMs }: Omit<Watch, 'monitorMs'>,
@@ -35,7 +41,7 @@ export function reportedAtMs(
   return (isBack ? Math.max(ledSinceMs, millisOf(node.meta.updatedAt)) : nowMs) + REPORT_MS;
 }
 
-/** @param row a running task */
+/** When a running task will have passed the monitor period. @param row a running task */
 export const monitorEndsAtMs = (row: TaskRow, node: Node | undefined, watch: Watch): number =>
   Math.max(
     lastReportMs(row) + watch.monitorMs,

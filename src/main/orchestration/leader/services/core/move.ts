@@ -14,16 +14,21 @@ import { monitorEndsAtMs } from './monitor-period.ts';
 import type { Rules } from './rules.ts';
 import { findsNoNode, isLost } from './tasks.ts';
 
-/** From the creation of the new task until its node has accepted it, and until it runs. */
+/** Time limits for a move's new task, counted from its creation: to be assigned, and to run. */
 const DEADLINE_MS = { placed: 60_000, running: 600_000 } as const;
 
-/** How long a drain waits for a node to become suitable, and for a dependency. */
+/**
+ * How long a drain keeps the old task while the new one fits no node, or waits for a dependency.
+ */
 const DRAIN_WAIT_MS = { node: 10_000, dependency: 60_000 } as const;
 
 /** A running task on a drained node that may stay until its replacement serves. */
 export type Leaving = {
   readonly row: TaskRow;
-  /** How an update would replace it. Undefined while it waits for its node's answer, or for another replica. */
+  /**
+   * Returns the update order for replacing it. Undefined while the drain waits for the node to
+   * report the task's ports, or for another replica to serve.
+   */
   readonly order: () => Order | undefined;
 };
 
@@ -31,17 +36,22 @@ export type Order = { readonly startsFirst: boolean; readonly succession?: Succe
 
 export type Move = {
   readonly next: TaskRow;
-  /** Undefined if it was deleted or stopped before `next` was placed. */
+  /** The task being replaced. Undefined if it was deleted or stopped before `next` was placed. */
   readonly old: TaskRow | undefined;
 };
 
-/** In a replicated service, only the new task of a move has a node before it is placed. */
+/**
+ * Whether a replica has a node ID before it is assigned, which is true only of a move's new task.
+ */
 export const isPreassigned = (row: TaskRow): boolean =>
   row.slot > 0 && row.state < TaskState.ASSIGNED && row.nodeId !== '';
 
 export const movedFromOf = (row: TaskRow): string | undefined => row.label(MOVED_FROM_LABEL);
 
-/** The move in progress in a slot of a replicated service. Labels are decoded only if there may be one. */
+/**
+ * Finds the move in progress among a replicated slot's tasks. Labels are decoded only if there may
+ * be one.
+ */
 export function moveIn(rows: readonly TaskRow[]): Move | undefined {
   const wanted = rows.filter(isWanted);
   if (wanted.length < 2 && !wanted.some(isPreassigned)) return undefined;
@@ -56,7 +66,7 @@ export function moveIn(rows: readonly TaskRow[]): Move | undefined {
 export type MoveContext = {
   readonly rules: Rules;
   readonly nodeOf: (row: TaskRow) => Node | undefined;
-  /** What the service waits for before a new task may start; empty for nothing. */
+  /** The dependency that a new task must wait for, as a message; empty if there is none. */
   readonly obstacle: string;
   readonly leaving?: Leaving | undefined;
   readonly ledSinceMs: number;
@@ -105,7 +115,10 @@ function failureOf(next: TaskRow, context: MoveContext): string | undefined {
 export const hasLostNode = (next: TaskRow, node: Node | undefined): boolean =>
   next.nodeId !== '' && (isDead(node) || isLost(node));
 
-/** Why a drain waits no longer. Nodes take no tasks until they have reconnected to a new leader. */
+/**
+ * Returns why a drain stops waiting for the new task, or undefined while it waits. The wait
+ * restarts under a new leader, because nodes take no tasks until they have reconnected.
+ */
 function delayOf(next: TaskRow, { obstacle, ledSinceMs, nowMs }: MoveContext): string | undefined {
   const waitedMs = nowMs - Math.max(next.createdAtMs, ledSinceMs);
   if (findsNoNode(next) && waitedMs >= DRAIN_WAIT_MS.node) return next.err;

@@ -6,7 +6,7 @@ import { CAUSE_WORDS } from '../../../../../shared/model/tasks/task-cause.ts';
 /** The state of the service that is depended on. */
 export type DependencyState =
   | { readonly is: 'missing' }
-  /** A run has completed for the dependent's spec, so later runs do not concern it. */
+  /** The job has already completed once for the dependent's spec, so later runs do not block it. */
   | { readonly is: 'completed earlier' }
   | { readonly is: 'waiting for us'; readonly circle: string }
   | {
@@ -24,7 +24,10 @@ const GOALS: Readonly<Record<Condition, string>> = {
   completed: 'to complete',
 };
 
-/** `db to be healthy`, plus the reason if that cannot happen; undefined once it holds. */
+/**
+ * Describes an unmet dependency, such as `db to be healthy`, with the reason if it cannot be met.
+ * Undefined if it is met.
+ */
 export function obstacleOf(
   { name, condition }: Need,
   dependency: DependencyState,
@@ -52,7 +55,10 @@ export function obstacleOf(
 const failureText = (outcome: Outcome): string =>
   outcome.kind === 'failed' ? `${CAUSE_WORDS.dependencyFailed}${outcome.err}` : '';
 
-/** `waits for db to be healthy and migrate to complete`; empty if there are no obstacles. */
+/**
+ * Joins unmet dependencies into a task's message, such as `waits for db to be healthy`. Empty if
+ * there are none.
+ */
 export const waitText = (obstacles: readonly string[]): string =>
   obstacles.length === 0
     ? ''

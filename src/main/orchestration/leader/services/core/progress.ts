@@ -1,4 +1,7 @@
-/** The progress of a service's tasks, for its dependents. Accumulated over many turns. */
+/**
+ * Summarizes whether a service's tasks have started, are healthy or have completed, for the
+ * services that depend on it. Tasks are added over several event-loop iterations.
+ */
 import { hasComposeDefaults } from '../../../../../shared/model/compose-defaults.ts';
 import { supervisesFully } from '../../../../../shared/model/services/container-supervision.ts';
 import { hasHealthCheck } from '../../../../../shared/model/readiness.ts';
@@ -19,15 +22,17 @@ import { endedByItself, newestFirst } from './tasks.ts';
 export type Outcome =
   | { readonly kind: 'open' }
   | { readonly kind: 'completed' }
-  /** No further attempt follows. */
+  /** A slot has failed, and will not be retried. */
   | { readonly kind: 'failed'; readonly err: string };
 
 /** A task with a health check is STARTING from just before its container starts until it is healthy. */
 function countsAsStarted({ spec }: Service, row: TaskRow, node: Node | undefined): boolean {
   if (row.state !== TaskState.STARTING) return row.state > TaskState.STARTING;
-  // The image's own check shows only when it keeps failing.
+  // Without a health check in the spec, only the `health-wait` cause shows that the container runs
+  // and its image's check is failing.
   if (!hasHealthCheck(spec)) return taskCause(row) === 'health-wait';
-  // Only some nodes report the process of such a task.
+  // The process ID shows that the container has started, but only some nodes report it while the
+  // task is STARTING.
   const isExact =
     hasComposeDefaults(row.shared().serviceAnnotations) &&
     node !== undefined &&
@@ -40,7 +45,7 @@ export class Progress {
   runs = false;
   /** Whether a task was started, healthy or not. */
   hasStarted = false;
-  /** Whether a wanted task has not ended yet. */
+  /** Whether a task that is meant to run has not ended yet. */
   isBusy = false;
   readonly #rules: Rules;
   readonly #service: Service;
@@ -60,7 +65,7 @@ export class Progress {
     this.#slots.add(row, isFresh);
     if (!isWanted(row) || hasEnded(row)) return;
     this.isBusy = true;
-    // Without the node: a task that is kept on an unreachable node still gets traffic.
+    // Ignore the node's state here: a task that is kept on an unreachable node still gets traffic.
     if (isServing(row, undefined) && !hasStartedLate(row)) this.runs = true;
     this.hasStarted ||= countsAsStarted(this.#service, row, node);
   }
@@ -81,7 +86,7 @@ export class Progress {
   /**
    * The overall outcome, once all tasks have been visited.
    *
-   * @param failures the errors of the `unsure` slots that have failed permanently
+   * @param failures the errors of those slots in `unsure` that have failed permanently
    */
   outcome(failures: readonly string[]): Outcome {
     const unfinished = this.#slots.unfinished.size;
@@ -103,7 +108,8 @@ export function failureOf(
   );
   const [newest] = present;
   if (newest === undefined || !rules.isFresh(newest, nodeOf(newest))) return undefined;
-  // A dead node reports no end, and a schedule must not wait for one.
+  // A task on a dead node counts as ended: that node will never report it, and a scheduled job must
+  // not wait forever.
   if (!hasEnded(newest) && (isWanted(newest) || !isDead(nodeOf(newest)))) return undefined;
   return restartOf(present, rules).again ? undefined : newest.err || newest.message;
 }

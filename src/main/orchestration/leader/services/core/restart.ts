@@ -13,26 +13,35 @@ export const RESTART = {
   delayMs: 5000,
   /** A shorter delay is raised to this, so that a crash loop cannot flood the node and the raft log. */
   delayMinMs: 500,
-  /** A task that lasted this long since its creation is not in such a loop, so the minimum does not apply. */
+  /**
+   * A task that lasted this long since its creation is not in a crash loop, so `delayMinMs` does
+   * not apply.
+   */
   steadyMs: 1000,
   /** With Compose's defaults, the default delay does not apply to a task that lasted this long. */
   composeSteadyMs: 10_000,
   /** The delay doubles each time a task cannot be prepared, up to this or the configured delay if that is longer. */
   retryMaxMs: 60_000,
-  /** While none of this many first slots can prepare, the others wait `retryMaxMs` at once. */
+  /**
+   * The number of a service's first slots that act as probes: while all fail to prepare, the other
+   * slots retry only every `retryMaxMs`.
+   */
   probeSlots: 10,
   /** Probe slots apply only to services with more replicas than this. */
   probesAbove: 100,
 } as const;
 
 export type Next = {
-  /** Whether another task follows. */
+  /** Whether a replacement task is created. */
   readonly again: boolean;
-  /** The earliest time to create it, which is when it begins to prepare. */
+  /** The earliest time to create the replacement, which is when it begins to prepare. */
   readonly createAtMs: number;
-  /** The earliest time to start it. */
+  /** The earliest time to start the replacement. */
   readonly startAtMs: number;
-  /** Whether it is created sooner once a probe slot's task has prepared. */
+  /**
+   * Whether the replacement is created sooner if a task in one of the first slots prepares
+   * successfully.
+   */
   readonly awaitsProbeSlot?: boolean;
   /** Why no task follows, if the last task's status does not show that. */
   readonly whyNot?: string;
@@ -71,28 +80,31 @@ export function restartOf(
   const policy = newest.shared().spec.restart;
   const condition = policy === undefined ? ANY : policy.condition;
   if (wasInterrupted(newest)) return condition === NONE ? NEVER : AT_ONCE;
-  // It may have run, and must run only once. Exceptions: a global service runs again on a node that
-  // returns, and a job's task that cannot have started is replaced.
+  // With the restart condition `none`, a task that may have run is not repeated. Exceptions: a
+  // global service runs again on a node that returns, and a job's task that cannot have started is
+  // replaced.
   const mayRunAgain = isJob ? !mayHaveStarted(newest) : isGlobal;
   if (!endedByItself(newest)) return condition === NONE && !mayRunAgain ? NOT_TWICE : AT_ONCE;
   if (condition === NONE) return NEVER;
   if (newest.state === TaskState.COMPLETE && (isJob || condition === ON_FAILURE)) return NEVER;
   const maxAttempts = policy?.maxAttempts ?? 0;
   const windowMs = durationMs(policy?.window);
-  // The times apply even without `again`: a task may have been created before a returning node
-  // reported another attempt.
+  // The times are computed even if `again` is false: a replacement may already exist when a
+  // returning node reports one more failed attempt.
   const again = maxAttempts === 0 || attempts(rows, windowMs) <= maxAttempts;
   const endMs = lastReportMs(newest);
   const delayMs = restartDelayMs(newest);
   if (newest.state === TaskState.REJECTED) {
     const ownMs = pauseMs(rows, delayMs);
-    // With limited attempts the probe slots would give up, and the others would wait in vain.
+    // With `max_attempts`, the probe slots would stop retrying, and the other slots would wait for
+    // them in vain.
     const follows = probesFail && newest.slot > RESTART.probeSlots && maxAttempts === 0;
     const awaitsProbeSlot = follows && ownMs < RESTART.retryMaxMs;
     const atMs = endMs + (awaitsProbeSlot ? RESTART.retryMaxMs : ownMs);
     return { again, createAtMs: atMs, startAtMs: atMs, awaitsProbeSlot };
   }
-  // It ran, so the delay applies to the next task's start; that task may prepare meanwhile.
+  // The task did prepare, so only the next task's start is delayed; that task may prepare
+  // meanwhile.
   return { again, createAtMs: endMs, startAtMs: endMs + delayMs };
 }
 

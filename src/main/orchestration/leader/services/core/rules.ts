@@ -22,15 +22,15 @@ import { isAbandoned } from '../../../../../shared/model/services/job-runs.ts';
 const { UPDATING, PAUSED, ROLLBACK_STARTED, ROLLBACK_PAUSED } = UpdateStatusUpdateState;
 
 export type Rules = {
-  /** Each node is a slot; otherwise slots are numbered. */
+  /** Whether each node is a slot; otherwise slots are numbered. */
   readonly isGlobal: boolean;
-  /** Tasks run to completion, once per slot. */
+  /** Whether tasks run to completion, once per slot. */
   readonly isJob: boolean;
-  /** Stopped by the user: no node is a slot. */
+  /** Whether the user has stopped the service. A stopped global service has no slots. */
   readonly isStopped: boolean;
-  /** A stopped job, or an abandoned run: no task starts. */
+  /** Whether no task may start, because the job is stopped or its run was abandoned. */
   readonly isHalted: boolean;
-  /** The tasks' final desired state. */
+  /** The desired state of a started task: RUNNING, or COMPLETE for a job. */
   readonly goal: TaskState;
   /** Whether the task matches the service's spec; `node` is the task's node. */
   readonly isFresh: (row: TaskRow, node: Node | undefined) => boolean;
@@ -48,7 +48,7 @@ export type Rules = {
   readonly isPaused: boolean;
 };
 
-/** Whether each node is a slot of the service. */
+/** Whether the service or job is global: it has one slot per node. */
 export const isGlobal = ({ spec: { mode } }: Service): boolean =>
   mode?.case === 'global' || mode?.case === 'globalJob';
 
@@ -83,7 +83,10 @@ export function configOf({ spec, updateStatus }: Service): UpdateConfig | undefi
 export const monitorMsOf = (service: Service): number =>
   Math.max(0, durationMs(configOf(service)?.monitor, defaultMonitorMsOf(service.spec)));
 
-/** Whether new tasks are monitored until the update ends (SVC96). A rollback has no better version to protect. */
+/**
+ * Whether a crash fails the update even after the monitor period (SVC96). This does not apply to a
+ * rollback, which has no better version to return to.
+ */
 export const countsLateCrashes = ({ spec, updateStatus }: Service): boolean =>
   updateStatus?.state === UPDATING && isMonitoredToEnd(spec);
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SlotNumbers } from './slot-numbers.ts';
 
-test('numbers are there once they were added, however far apart', () => {
+test('the set contains exactly the added slot numbers, however far apart they are', () => {
   const numbers = new SlotNumbers();
   const all = [1, 2, 31, 32, 33, 32_767, 32_768, 1_000_000, 2 ** 40];
   for (const slot of all.toReversed()) assert.equal(numbers.add(slot), true);
@@ -15,7 +15,7 @@ test('numbers are there once they were added, however far apart', () => {
   }
 });
 
-test('the lowest free numbers come in order', () => {
+test('free() yields the lowest unused slot numbers in ascending order', () => {
   const numbers = new SlotNumbers();
   for (const slot of [1, 3, 4, 7]) numbers.add(slot);
   const free = [2, 5, 6, 8, 9];

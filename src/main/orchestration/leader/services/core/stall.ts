@@ -1,4 +1,4 @@
-/** Decides whether the new task of a slot is blocked, and describes what would unblock it (SVC40). */
+/** Decides whether a slot's new task is blocked, and describes what would unblock it (SVC40). */
 import { hasEnded, isDead, isWanted } from '../../../../../shared/model/states.ts';
 import type { Node } from '../../../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../../../shared/wire/gen/types.ts';
@@ -9,7 +9,7 @@ import { type TaskCause, taskCause } from '../../../../../shared/model/tasks/tas
 /** How long an update may be blocked before it is reported as stalled. */
 export const PROGRESS_DEADLINE_MS = 60_000;
 
-/** The scheduler's reasons that an old task can cause merely by running. */
+/** The pending reasons that the old task can cause merely by running. */
 const HELD_BY_TASKS = new Set<TaskCause | undefined>([
   'insufficient-resources',
   'host-port-in-use',
@@ -45,7 +45,10 @@ export function blockageOf(
   return { sinceMs, cause, lacks: isHeld ? 'room beside the old task' : 'node' };
 }
 
-/** Combines the blockages of two slots. The result does not depend on the order, so every leader reports the same. */
+/**
+ * Merges the reasons why two slots are blocked into one. The result does not depend on the
+ * arguments' order, so every leader reports the same.
+ */
 export function combined(a: Blockage, b: Blockage): Blockage {
   const isFirst = a.lacks === b.lacks ? a.cause <= b.cause : a.lacks > b.lacks;
   return { ...(isFirst ? a : b), sinceMs: Math.max(a.sinceMs, b.sinceMs) };
@@ -54,7 +57,7 @@ export function combined(a: Blockage, b: Blockage): Blockage {
 /** What the update waits for, and what the operator can do about it. */
 export function stallReason({ cause, lacks }: Blockage, isRollback: boolean): string {
   const code = taskCause({ err: cause });
-  // The cause names its own remedy, and no other node would help.
+  // These errors already name their remedy, and adding a node would not help.
   if (code === 'volume-wait' || code === 'directory-wait' || code === 'compose-wait')
     return `cannot schedule a new task: ${cause}`;
   const orRollBack = isRollback ? '' : ', or roll back';

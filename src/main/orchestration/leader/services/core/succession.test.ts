@@ -3,7 +3,10 @@ import { test } from 'node:test';
 import { ServiceSpec } from '../../../../../shared/wire/gen/specs.ts';
 import { successionAfter } from './succession.ts';
 
-/** From words such as `80:8000` for a published port, and `9000` for an exposed one. */
+/**
+ * Builds a spec from a list of ports, such as `80:8000` for a published port and `9000` for an
+ * exposed one.
+ */
 function declaring(words: string): ServiceSpec {
   const all = words.split(' ').map((word) => word.split(':').map(Number));
   const ports = all.flatMap(([publishedPort = 0, targetPort]) =>
@@ -16,7 +19,7 @@ function declaring(words: string): ServiceSpec {
   });
 }
 
-test('[SVC92] a successor serves the declared ports that worked or, without any, some port', () => {
+test('[SVC92] a new task must serve the declared ports that the old task served or, if there are none, any port', () => {
   const served = { ports: [8000, 9100], httpPorts: [8000] };
   for (const [before, after, expected] of [
     ['80:8000', '80:8000', 'listen on 8000, reply on 8000'],

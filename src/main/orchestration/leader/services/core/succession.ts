@@ -1,4 +1,4 @@
-/** Derives from an old task's ports where its successor must listen and reply (SVC92). */
+/** Derives from an old task's ports where its replacement must listen and reply (SVC92). */
 import { declaredTcpPorts } from '../../../../../shared/model/services/declared-ports.ts';
 import {
   type Succession,
@@ -16,7 +16,10 @@ const fixedTcpPorts = ({ endpoint }: Declaring) =>
     ({ protocol, publishedPort }) => protocol === PortConfigProtocol.TCP && publishedPort !== 0,
   );
 
-/** The ports of the old task that `port` replaces: itself, and the former targets of its published ports. */
+/**
+ * The old task's ports that correspond to the new task's `port`: the same number, and the former
+ * target of any published port that now leads to it.
+ */
 function formerPorts(port: number, spec: ServiceSpec, before: Declaring): number[] {
   const published = fixedTcpPorts(spec)
     .filter(({ targetPort }) => targetPort === port)
@@ -26,7 +29,8 @@ function formerPorts(port: number, spec: ServiceSpec, before: Declaring): number
 }
 
 /**
- * For the task that replaces a running one. Undefined if that listened nowhere, or only on ports that the file has dropped.
+ * Returns the ports on which the replacement of a running task must listen and reply. Undefined if
+ * the old task listened on none, or only on ports that the Compose file no longer declares.
  *
  * @param before what the old task's spec declared
  */
@@ -48,7 +52,10 @@ export function successionAfter(
   return ports.length === 0 ? undefined : { ports, httpPorts, isAnywhere, isRequired: true };
 }
 
-/** For a task that replaces no running one. It waits for the ports of an earlier task, but does not fail for them. */
+/**
+ * Returns the ports for a task that replaces no running task. It waits until it listens where an
+ * earlier task did, but does not fail if it never does.
+ */
 export function successionOfKnown(known: Served, spec: ServiceSpec): Succession | undefined {
   const succession = successionAfter(known, spec, spec);
   return succession && { ...succession, isRequired: false };

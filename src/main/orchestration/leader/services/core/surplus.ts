@@ -21,7 +21,10 @@ type SlotSummary = {
   nodeId: string;
 };
 
-/** Running slots first, then wanted ones, then those that have ended permanently. */
+/**
+ * Sorts running slots first, then those with a task that is meant to run, then those that have
+ * ended permanently.
+ */
 const byLife = (a: SlotSummary, b: SlotSummary): number =>
   Number(b.runs) - Number(a.runs) || Number(b.isWanted) - Number(a.isWanted);
 
@@ -70,7 +73,7 @@ export class Standings {
     const packs = this.#preferences.some(({ by }) => by === 'pack');
     const ranked = [...onNodes].flatMap(([nodeId, onNode], at) => {
       const dislike = this.#dislike(nodeOf(nodeId));
-      // Among equally full nodes, one is emptied before the next loses a task.
+      // With `pack`, of equally full nodes one is emptied completely before the next loses a task.
       const packed = at - onNode.length * onNodes.size;
       return onNode.map((summary, copy) => ({ summary, dislike, rank: packs ? packed : copy }));
     });

@@ -1,6 +1,6 @@
 /**
- * Finds a service's slots, and those that need reconciling. Tasks are visited over many turns; a
- * slot that changes meanwhile is reconciled separately.
+ * Scans a service's tasks to find its slots, and which of them need reconciling. The scan spans
+ * several event-loop iterations; a slot that changes meanwhile is reconciled separately.
  */
 import { isHeld } from '../../../../../shared/model/nodes/node-status.ts';
 import { hasEnded, isWanted } from '../../../../../shared/model/states.ts';
@@ -21,7 +21,9 @@ export const slotOf = (
   { isGlobal }: Pick<Rules, 'isGlobal'>,
 ): SlotKey => (isGlobal ? row.nodeId : row.slot);
 
-/** The gate of a node's slot in a global service. */
+/**
+ * Whether a global service should have, keep, stop or remove its task on this node (see `Gate`).
+ */
 export function gateOf(
   node: Node | undefined,
   { matches, isStopped }: Pick<Rules, 'matches' | 'isStopped'>,
@@ -36,12 +38,14 @@ export class Survey {
   /** Slots with a task that is not being removed. */
   readonly held = new SlotNumbers();
   readonly #rules: Rules;
-  /** During an update every slot is reconciled, to rebuild the ledger. */
+  /**
+   * During an update every slot is reconciled, to rebuild the update's in-memory state (`Ledger`).
+   */
   readonly #isUpdating: boolean;
-  /** Slots with a task in its desired state. */
+  /** Slots with an up-to-date task that needs no change. */
   readonly #good = new SlotSet();
   readonly #unsure = new SlotSet();
-  /** Slots with history, and possibly no wanted task. */
+  /** Slots with a task that is no longer meant to run. They may need a replacement. */
   readonly #past = new SlotSet();
 
   constructor(rules: Rules, isUpdating: boolean) {

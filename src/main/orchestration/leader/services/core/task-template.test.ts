@@ -23,7 +23,7 @@ function taskOf(service: Init<Service>): Task {
 const facts = ({ status, endpoint }: Task): unknown => [status.state, status.message, endpoint];
 const pending = (task: Task): boolean => task.status.state === TaskState.PENDING;
 
-test('[SVC17] a task that wants nothing of the allocator begins as PENDING', () => {
+test('[SVC17] a task that needs no allocation is created as PENDING', () => {
   assert.deepEqual(facts(taskOf({})), [TaskState.PENDING, 'pending task scheduling', undefined]);
   const docker = taskOf({ spec: { endpoint: { mode: VIP } } });
   assert.ok(pending(docker));
@@ -31,7 +31,7 @@ test('[SVC17] a task that wants nothing of the allocator begins as PENDING', () 
   assert.deepEqual(docker.endpoint.ports, []);
 });
 
-test('[SVC17] its endpoint has the host ports of the spec', () => {
+test("[SVC17] a task that is created as PENDING has its spec's host ports in its endpoint", () => {
   const port = { targetPort: 80, publishedPort: 8080, publishMode: HOST };
   const task = taskOf({ spec: { endpoint: { ports: [port] } } });
   assert.ok(pending(task));
@@ -41,7 +41,7 @@ test('[SVC17] its endpoint has the host ports of the spec', () => {
   );
 });
 
-test('[SVC17] a task begins as NEW when it, its service or what its service still holds is the allocator’s', () => {
+test('[SVC17] a task is created as NEW if it or its service needs or still holds a network, address or ingress port', () => {
   const network = { target: 'net' };
   const published = { targetPort: 80, publishedPort: 8080, publishMode: INGRESS };
   const wanting: readonly Init<Service>[] = [

@@ -21,11 +21,17 @@ export function hasFinished(row: TaskRow): boolean {
   return (row.shared().spec.restart?.condition ?? ANY) !== ANY;
 }
 
-/** Whether a task was ever assigned. A global service's task has a node ID before that. */
+/**
+ * Whether a task was ever assigned. Its node ID does not show that, because a global task has one
+ * from the start.
+ */
 export const wasPlaced = (row: TaskRow): boolean =>
   hasEnded(row) ? row.appliedAtMs !== 0 : row.state >= TaskState.ASSIGNED;
 
-/** Whether a task's node was told to start it. A node that is cut off starts it without reporting that. */
+/**
+ * Whether a task's node was told to start it. A disconnected node may have done so without
+ * reporting it.
+ */
 export const mayHaveStarted = (row: TaskRow): boolean =>
   row.state >= TaskState.ASSIGNED && row.desiredState > TaskState.READY;
 

@@ -1,7 +1,8 @@
 /**
- * A running task whose node has timed out or lost its Docker Engine. Its container may be healthy, and a desired state
- * cannot be taken back, so the task is told to stop only once its replacement has a node. Until then the replacement
- * is desired READY, and it is withdrawn if the node returns first.
+ * Handles a running task whose node has timed out or lost its Docker Engine. Its container may be
+ * healthy, and a shutdown cannot be taken back, so the task is told to stop only once its
+ * replacement has a node. Until then the replacement's desired state is READY, and it is removed if
+ * the node returns first.
  */
 import { isUnresponsive } from '../../../../../shared/model/nodes/node-status.ts';
 import { isDrained } from '../../../../../shared/model/states.ts';
@@ -16,7 +17,10 @@ export function isKeptUntilReplaced(row: TaskRow, node: Node | undefined, rules:
   return isUnresponsive(node) && !isDrained(node) && rules.isFresh(row, node);
 }
 
-/** Whether a task was created to replace `running`, a task of the same spec whose node is back. */
+/**
+ * Whether a waiting task was created to replace `running`, which has the same spec and whose node
+ * has returned.
+ */
 export const isNeedlessReplacement = (row: TaskRow, running: TaskRow): boolean =>
   row.desiredState === TaskState.READY &&
   running.state === TaskState.RUNNING &&

@@ -2,7 +2,7 @@
 import type { TaskRow } from '../../../../cluster/store/view.ts';
 
 export type VolumeWait = {
-  /** For the task's error; empty while the wait is part of every start. */
+  /** The message for the task's error; empty during the short wait that every start has. */
   readonly text: string;
   /** When the wait ends by itself; Infinity if only a change of the store can end it. */
   readonly untilMs: number;
@@ -11,17 +11,23 @@ export type VolumeWait = {
 };
 
 export type SlotVolumes = {
-  /** Whether a new task could not be placed now, because of where its data is. */
+  /** Whether a new task cannot be placed now, because of the location of its data. */
   readonly blocksPlacement: () => boolean;
   /**
    * Whether a task on a drained node keeps running because its data is about to move or is being
    * copied.
    */
   readonly outlastsDrain: (row: TaskRow) => boolean;
-  /** Whether a task that has a node must end, because its data is being replaced or finally copied. */
+  /**
+   * Whether an assigned task must stop, because its data is being restored or copied for the last
+   * time in a move.
+   */
   readonly mustStop: (row: TaskRow) => boolean;
   /** Whether a task was rejected for a missing volume that a user has since reset or adopted. */
   readonly isRepaired: (row: TaskRow) => boolean;
-  /** Why a task must not start yet, if it must not. `beside` may keep running (start-first). */
+  /**
+   * Returns what a task must wait for before it starts, or undefined. `beside` is an old task that
+   * may keep running (start-first).
+   */
   readonly waitOf: (row: TaskRow, beside: TaskRow | undefined) => VolumeWait | undefined;
 };

@@ -1,6 +1,7 @@
 /**
- * Simulated nodes for tests of the leader: they place what is pending and do what tasks are told, each step a
- * moment after the commit that asks for it. How a task fares is said by its image.
+ * Simulates the scheduler and the nodes for tests of the leader. It assigns pending tasks and moves
+ * tasks to their desired state, each step shortly after the commit that requests it. A task's image
+ * name determines its behaviour.
  */
 import { timestampOf } from '../../../../../shared/model/time.ts';
 import { Cluster, Node, Service } from '../../../../../shared/wire/gen/objects.ts';
@@ -18,34 +19,35 @@ import { controllersOf } from '../../leader.ts';
 import { LeaderLab } from '../../testing/lab.ts';
 
 /**
- * What tasks of an image do: `reject` can't be prepared, `crash MS` and `done MS` end after so long, `late MS` is
- * healthy after so long; that one and any other runs until it is told to stop.
+ * Parses an image name into a behaviour. `reject` fails to prepare, `crash MS` fails after MS
+ * milliseconds, `done MS` completes after that time, and `late MS` becomes healthy after it. Tasks
+ * of `late` and all other images run until they are told to stop.
  */
 const behaviourOf = (image: string): { readonly kind: string; readonly afterMs: number } => {
   const [kind = '', afterMs] = image.split(' ');
   return { kind, afterMs: Number(afterMs ?? 0) };
 };
 
-/** The longest that a node, or whoever places tasks, takes for a step. */
+/** The maximum simulated delay of one step of a node or the scheduler. */
 const STEP_MS = 40;
 
 export class Fleet extends LeaderLab {
-  /** Tasks of any service that a node takes. */
+  /** How many tasks, of all services, fit on each node. */
   roomPerNode = Infinity;
-  /** Nodes that take none. */
+  /** The IDs of nodes that take no tasks. */
   readonly fullNodes = new Set<string>();
-  /** Which tasks can't be prepared, beside those whose image says so. */
+  /** Selects tasks that fail to prepare, in addition to those with the image `reject`. */
   rejects: (row: TaskRow) => boolean = () => false;
   /** How long a task of a `late` image takes to become healthy. */
   startMs = (row: TaskRow): number => behaviourOf(imageOf(row)).afterMs;
-  /** Whether tasks get beyond their pull. Call `wake` after setting it. */
+  /** Whether tasks finish pulling their image. Call `wake` after setting it. */
   prepares = true;
-  /** For the next leader. */
+  /** The simulated node RPCs, which take effect at the next `begin`. */
   puller: Puller | undefined;
   inspectPorts: InspectPorts | undefined;
   /** Whether tasks stop when they are told to. */
   stops = true;
-  /** Tasks that were made. */
+  /** How many tasks were created. */
   created = 0;
   readonly #waiting = new Set<string>();
 
@@ -55,7 +57,8 @@ export class Fleet extends LeaderLab {
       for (const change of changes) {
         if (change.kind === 'task' && change.action !== 'remove') this.#plan(change.object.id);
         if (change.kind === 'task' && change.action === 'create') this.created += 1;
-        // Who has waited for a node longest comes first to the room of one that ends.
+        // When a task stops, retry the pending tasks in order, so the one that has waited longest
+        // gets the capacity.
         if (change.kind === 'task' && change.object.desiredState >= TaskState.SHUTDOWN) {
           for (const id of this.#waiting) this.time.after(0, () => this.#step(id));
         }
@@ -63,7 +66,8 @@ export class Fleet extends LeaderLab {
           for (const id of this.#tasksOf(change.object.id)) this.#plan(id);
       }
     });
-    // A cluster's log has more than what these tests write.
+    // Add an empty raft entry first, as a real cluster's log has entries besides these tests'
+    // writes.
     this.raft.receive(undefined);
     const spec = { orchestration: { taskHistoryRetentionLimit: 5 } };
     void this.store.update((tx) => tx.clusters.create(Cluster.create({ id: 'cluster', spec })));
@@ -71,7 +75,7 @@ export class Fleet extends LeaderLab {
     this.begin();
   }
 
-  /** A manager begins to lead with all that a leader runs. */
+  /** Starts a new leader with all its controllers. */
   begin(): void {
     this.lead((leading) => controllersOf(leading, undefined, this));
   }
@@ -128,7 +132,10 @@ export class Fleet extends LeaderLab {
     return this.store.head((view) => view.services.get('web'));
   }
 
-  /** Tasks that run and are to, on nodes that are there; those of one image if one is named. */
+  /**
+   * Counts the tasks of `web` that run, are meant to, and are on a ready node; optionally only
+   * those of one image.
+   */
   running(image?: string): number {
     return this.store.head(
       (view) =>
@@ -140,7 +147,7 @@ export class Fleet extends LeaderLab {
     );
   }
 
-  /** Slots in which this run of the job has come to its end. */
+  /** How many slots have completed in the job's current run. */
   get completed(): number {
     const service = this.service;
     const iteration = service?.jobStatus?.jobIteration.index ?? 0;
@@ -153,7 +160,7 @@ export class Fleet extends LeaderLab {
     });
   }
 
-  /** The tasks that are to run. */
+  /** The IDs of the tasks of `web` that are meant to run. */
   get wanted(): readonly string[] {
     return this.store.head((view) =>
       view.tasks
@@ -169,7 +176,7 @@ export class Fleet extends LeaderLab {
     });
   }
 
-  /** A task ends by itself. @param atMs when that was, if its node tells it late */
+  /** Makes a task end on its own. @param atMs the time of the end, if its node reports it late */
   endTask(id: string, state: TaskState, atMs?: number): void {
     this.#report(id, (row) => (row.state <= TaskState.RUNNING ? state : undefined), atMs);
   }
@@ -189,7 +196,7 @@ export class Fleet extends LeaderLab {
     return [`${this.env.nowMs() % 1e7} update ${state} ${message}`, ...lines].join('\n');
   }
 
-  /** What a leader that is just being deposed does not take is lost. */
+  /** Writes to the store, and drops the write if the leader is just being deposed. */
   async #write(fn: (tx: Transaction) => void): Promise<void> {
     await this.store.update(fn).catch(() => undefined);
   }
@@ -203,7 +210,7 @@ export class Fleet extends LeaderLab {
     this.time.after(this.random.unit() * STEP_MS, () => this.#step(id));
   }
 
-  /** Does the next thing about a task, if there is one to do. */
+  /** Advances a task by one step: assigns it, or reports its next state. */
   #step(id: string): void {
     const row = this.store.head((view) => view.tasks.get(id));
     if (row === undefined || row.state > TaskState.RUNNING) return;
@@ -243,7 +250,7 @@ export class Fleet extends LeaderLab {
       .at(0)?.id;
   }
 
-  /** A node reports a state, if it is up. */
+  /** Writes a task's new state as its node would report it, if that node is up. */
   #report(id: string, stateOf: (row: TaskRow) => TaskState | undefined, atMs?: number): void {
     void this.#write((tx) => {
       const row = tx.tasks.get(id);

@@ -1,4 +1,7 @@
-/** A random history of a cluster with one service, and what must hold in it and after it. */
+/**
+ * Applies random faults and updates to a cluster with one service, and checks invariants during and
+ * after them.
+ */
 import assert from 'node:assert/strict';
 import { durationMs, durationOf } from '../../../../../shared/model/time.ts';
 import { NodeSpecAvailability, type ServiceSpec } from '../../../../../shared/wire/gen/specs.ts';
@@ -51,7 +54,7 @@ export class RandomHistory {
     });
   }
 
-  /** @throws AssertionError with what is stored */
+  /** Runs the random events. @throws AssertionError with a dump of the service's tasks */
   async play(): Promise<void> {
     const fleet = this.#fleet;
     void fleet.apply('fine', this.#spec());
@@ -118,7 +121,10 @@ export class RandomHistory {
     this.#pick(events)();
   }
 
-  /** With all nodes back and an image that runs, all is as the spec says, and then nothing happens any more. */
+  /**
+   * Restores all nodes and deploys a working image. Asserts that the service converges, and that
+   * nothing is written afterwards.
+   */
   async #rest(): Promise<void> {
     const fleet = this.#fleet;
     fleet.roomPerNode = Infinity;
@@ -167,7 +173,10 @@ export class RandomHistory {
     });
   }
 
-  /** What follows a task of its version that ended by itself runs after the delay, not before. */
+  /**
+   * Asserts that the replacement of a task that ended on its own does not start before the restart
+   * delay.
+   */
   #checkDelay(row: TaskRow, inSlot: readonly TaskRow[]): void {
     const last = inSlot[inSlot.findIndex(({ id }) => id === row.id) + 1];
     if (last === undefined || last.specVersion !== row.specVersion || !endedByItself(last)) return;
@@ -176,12 +185,15 @@ export class RandomHistory {
     assert.ok(passedMs >= delayMs, `started after ${passedMs} ms\n${this.#fleet.print()}`);
   }
 
-  /** With start-first a running task ends only for another one that runs, if its node may keep it. */
+  /**
+   * Asserts that with start-first, a running task on a usable node is stopped only when another
+   * task of its slot runs.
+   */
   #checkEnd(view: View, row: TaskRow, inSlot: readonly TaskRow[]): void {
     const service = view.services.get(row.serviceId);
     const node = view.nodes.get(row.nodeId);
     if (service === undefined || row.state !== TaskState.RUNNING || isLost(node)) return;
-    // A rollback may have come to its end with the same commit.
+    // Both orders must be start-first, because a rollback may have completed in the same commit.
     const { update, rollback } = service.spec;
     if (update?.order !== START_FIRST || rollback?.order !== START_FIRST) return;
     const another = inSlot.some(
@@ -191,7 +203,7 @@ export class RandomHistory {
     assert.ok(another, `nothing runs any more in slot ${row.slot}\n${this.#fleet.print()}`);
   }
 
-  /** Two tasks of a slot are to run only with start-first, one of each version. */
+  /** Asserts that at most two tasks of a slot are meant to run, as in a start-first update. */
   #checkSlot(inSlot: readonly TaskRow[]): void {
     const alive = inSlot.filter(
       (row) => row.desiredState < TaskState.SHUTDOWN && row.state <= TaskState.RUNNING,

@@ -1,4 +1,4 @@
-/** The short words in which tests speak of a `World`. */
+/** Shorthands for the specs, setup and assertions of tests that use `World`. */
 import assert from 'node:assert/strict';
 import type { ServiceSpec } from '../../../../../shared/wire/gen/specs.ts';
 import { type Fact, World } from './world.ts';

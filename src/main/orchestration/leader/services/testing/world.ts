@@ -1,4 +1,4 @@
-/** A store with a leader on it, and a clock that the test moves. */
+/** A test fixture with an in-memory store, the leader's controllers and a mocked clock. */
 import { mock } from 'node:test';
 import { Random } from '../../../../../shared/kit/random.ts';
 import { idFrom } from '../../../../../shared/kit/base36.ts';
@@ -18,7 +18,7 @@ import { openMemoryStore } from '../../../../cluster/store/testing/memory-log.ts
 import type { Store } from '../../../../cluster/store/transaction.ts';
 import type { TaskRow } from '../../../../cluster/store/view.ts';
 
-/** Plain facts of a task, kept after its row is gone. */
+/** A copy of a task's main fields, which stays valid after the store's row changes. */
 export type Fact = {
   readonly id: string;
   readonly slot: number;
@@ -37,7 +37,7 @@ const factOf = (row: TaskRow): Fact => ({
   err: row.err,
 });
 
-/** Turns are those of the event loop, as on a manager: what is written late there is late here too. */
+/** Defers work through the real event loop, so that writes are delayed as they are on a manager. */
 const defer = (run: () => void): void => void setImmediate(run);
 
 const START_MS = 1_700_000_000_000;
@@ -60,7 +60,7 @@ export class World implements Disposable {
     this.store = openMemoryStore(this.env, { defer }).store;
   }
 
-  /** Begins to lead with all parts, as a new leader would. */
+  /** Starts a new leader with all its controllers. */
   lead(): void {
     const warn: Log['warn'] = (fields) => void this.errors.push(fields['error']);
     const store = new TermStore(this.store);
@@ -80,12 +80,12 @@ export class World implements Disposable {
     mock.timers.reset();
   }
 
-  /** Lets everything that is due happen. */
+  /** Runs the event loop until pending work is done, without advancing the clock. */
   async settle(): Promise<void> {
     for (let i = 0; i < 30; i += 1) await new Promise<void>((r) => void setImmediate(r));
   }
 
-  /** Moves the clock, in steps small enough for every timer's work to be done. */
+  /** Advances the clock, in steps small enough for each timer's work to finish. */
   async pass(ms: number): Promise<void> {
     await this.settle();
     for (let left = ms; left > 0; left -= 250) {
@@ -94,7 +94,7 @@ export class World implements Disposable {
     }
   }
 
-  /** Moves the clock far ahead, in steps of days. */
+  /** Advances the clock far, one day at a time. */
   async leap(ms: number): Promise<void> {
     for (let left = ms; left > 0; left -= 86_400_000) {
       mock.timers.tick(Math.min(86_400_000, left));
@@ -137,7 +137,7 @@ export class World implements Disposable {
     return service;
   }
 
-  /** What the control service does on an update. */
+  /** Updates a service's spec as the control API does. */
   async update(id: string, change: (spec: ServiceSpec) => ServiceSpec): Promise<void> {
     await this.store.update((tx) => {
       const service = tx.services.get(id);
@@ -154,7 +154,10 @@ export class World implements Disposable {
     await this.settle();
   }
 
-  /** Stands in for scheduler and agents: places what is NEW, and does what tasks are told. */
+  /**
+   * Simulates the scheduler and the agents: assigns new tasks, and moves tasks to their desired
+   * state.
+   */
   async run(placeOn: (fact: Fact) => string = () => 'node1'): Promise<void> {
     for (let round = 0; round < 6; round += 1) {
       await this.settle();
@@ -182,12 +185,12 @@ export class World implements Disposable {
     return row.state < TaskState.RUNNING ? TaskState.RUNNING : undefined;
   }
 
-  /** A task ends by itself. */
+  /** Makes a task end on its own, with the given state. */
   end(id: string, state: TaskState = TaskState.FAILED): Promise<void> {
     return this.endAll([id], state);
   }
 
-  /** Tasks end by themselves, all in one transaction. */
+  /** Makes these tasks end on their own, all in one transaction. */
   async endAll(ids: readonly string[], state: TaskState = TaskState.FAILED): Promise<void> {
     const now = timestampOf(this.env.nowMs());
     await this.store.update((tx) => {
