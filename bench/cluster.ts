@@ -38,7 +38,8 @@ const PLANS: Readonly<Record<'tiny' | 'short' | 'full', readonly Plan[]>> = {
   full: [
     { ...ALL, rounds: 2 },
     { ...ALL, rounds: 2, report: 'last' },
-    // Whether a task's cost stays the same from a thousand to a million, and from few workers to many.
+    // Checks that the cost per task stays constant from a thousand tasks to a million, and from few
+    // workers to many.
     { ...GROW, tasks: [1000], creates: 20 },
     { ...GROW, tasks: [10_000], creates: 2 },
     { ...GROW, tasks: [100_000], rounds: 2 },

@@ -1,9 +1,9 @@
 /**
- * The generated codecs beside protobufjs (whose reflection compiles an encoder and a decoder for each
- * type when it is first used): one task of a service with networks, ports, secrets and mounts, and one
- * status of it as nodes report them.
+ * Compares the generated protobuf codecs with protobufjs, which compiles an encoder and a decoder
+ * for each type on first use. The messages are a task with networks, ports, secrets and mounts, and
+ * a task status.
  *
- * Before anything is timed, each side must read what the other wrote, and mean the same.
+ * Before anything is timed, each implementation must correctly decode the other's output.
  */
 import assert from 'node:assert/strict';
 import { globSync, readFileSync } from 'node:fs';
@@ -114,7 +114,9 @@ for (const file of globSync('{google,docker}/**/*.proto', { cwd: proto })) {
   protobuf.parse(readFileSync(join(proto, file), 'utf8'), schema);
 }
 
-/** Both sides read the other's bytes, and what they read means the same. */
+/**
+ * Asserts that both codecs decode each other's bytes to the same message, and returns our bytes.
+ */
 function agree<T>(name: string, ours: Codec<T>, theirs: protobuf.Type, message: T): Uint8Array {
   const bytes = ours.encode(message).slice();
   const rewritten = theirs.encode(theirs.decode(bytes)).finish();

@@ -1,7 +1,7 @@
 /**
- * How long a command takes from Enter to its last word: `skein` from source and from the single file (which
- * `npm run build:binary` makes), beside Docker's client and an empty Node. All take turns, round by round.
- * Each client asks a manager of its own, which has one service.
+ * Measures how long a CLI command takes from start to exit: `skein` from source and as the single
+ * binary (from `npm run build:binary`), compared with Docker's CLI and an empty Node process. Each
+ * round runs every command once. Each CLI queries its own manager, which has one service.
  */
 import assert from 'node:assert/strict';
 import { existsSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
@@ -22,7 +22,7 @@ const SHAPE = { name: 'shown', replicas: 3 } as const;
 type Command = {
   readonly name: string;
   readonly words: readonly string[];
-  /** What stands in its answer. */
+  /** A pattern that the command's output must match. */
   readonly description: RegExp;
   readonly goalMs?: number;
 };
@@ -33,7 +33,9 @@ function timed({ name, words, description }: Command): Times {
   return times;
 }
 
-/** Docker's client, with a manager that answers where an engine can run. */
+/**
+ * Starts a Docker swarm manager and returns the Docker commands to time; none if no engine can run.
+ */
 async function dockerCommands(directory: string, session: Session, undo: Undo) {
   const why = session.size === 'tiny' ? 'not at this size' : whyNoEngine();
   if (why !== undefined) {
@@ -87,7 +89,7 @@ async function run(session: Session): Promise<void> {
     ...skeinCommands(join(own, 'control.sock'), session),
   ];
   const rounds = session.pick({ tiny: 1, short: 15, full: 50 });
-  // The first round brings the files into memory, and source into Node's cache of compiled code.
+  // An untimed first round warms the page cache and Node's compile cache.
   for (const command of commands) timed(command);
   const samples = commands.map((): Times[] => []);
   for (let round = 0; round < rounds; round += 1) {

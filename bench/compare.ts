@@ -1,6 +1,7 @@
 /**
- * Docker's manager beside Skein's, under the same services and Docker-like workers. Docker's needs root and an engine.
- * Without a network, an empty manager that only answers calls runs too. The flags are those of `tasks`.
+ * Compares Docker's manager with Skein's, using the same services and Docker-like workers. Docker's
+ * needs root and a Docker Engine. In plans without a network, a minimal manager that only answers
+ * calls (the *floor*) runs too. The flags are those of `tasks`.
  *
  *     npm run bench -- compare --full
  *     npm run bench -- compare -- --tasks 5000 --no-network --report each --rounds 3
@@ -21,7 +22,7 @@ const PLANS: Readonly<Record<'tiny' | 'short' | 'full', readonly Plan[]>> = {
     { ...NETWORKED, shapes: ['one', 'many', 'update'] },
     { ...PLAIN, tasks: [5000, 20_000] },
     EACH,
-    // Docker's manager works on this for many minutes.
+    // Docker's manager needs many minutes for this, so it runs only once.
     { ...EACH, tasks: [20_000], once: ['one'] },
   ],
 };

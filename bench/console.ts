@@ -29,11 +29,11 @@ import { SkeinManager } from './support/skein-manager.ts';
 
 const WAIT_MS = 600_000;
 const REPLICAS = 10;
-/** Long enough for the usage figures, which follow the first rows. */
+/** How long the stream stays open after the first rows, so that the usage figures arrive too. */
 const STAY_MS = 300;
 const GZIP = { 'accept-encoding': 'gzip' };
 
-/** The compressed size of a file, and of the files that it names if it is a page. */
+/** The compressed size of a file and, for the HTML page, of the assets that it references. */
 async function fileBytes(origin: string, path: string): Promise<number> {
   const [response] = await once(request(origin + path, { headers: GZIP }).end(), 'response');
   const body = await buffer(response);

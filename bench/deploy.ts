@@ -17,7 +17,10 @@ import { reportGrowth, reportRatios } from './tasks/ratios.ts';
 import { openSides, type Side } from './tasks/sides.ts';
 import { type Row, table } from './tasks/table.ts';
 
-/** The services of a measured stack, and the most in a stack that fills the cluster. */
+/**
+ * The number of services in a measured stack, and the maximum in a stack that only fills the
+ * cluster.
+ */
 const SERVICES = { measured: 10, filling: 100 } as const;
 
 const SHORT = { services: '100,1000', workers: 20, rounds: 3 };
@@ -46,7 +49,7 @@ async function fill(side: Side, from: number, to: number): Promise<void> {
     await deployStack(side, `stack${present}`, Math.min(SERVICES.filling, to - present));
 }
 
-/** Each round's stack stays in the cluster. */
+/** Times one stack deploy per round on each side. The stacks are not removed between rounds. */
 async function measureRounds(sides: readonly Side[], rounds: number, beside: number) {
   const measured = new Map<string, Measured[]>();
   for (let round = 0; round < rounds; round += 1) {

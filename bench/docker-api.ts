@@ -139,7 +139,10 @@ const pollPaths = ({ serviceIds }: Server): readonly string[] =>
     `/networks?${filters({ scope: ['swarm'] })}`,
   ]);
 
-/** Sends each request at its time, whether or not earlier ones are answered. Returns the cores used. */
+/**
+ * Sends requests on a fixed schedule, whether or not earlier ones are answered. Returns the
+ * server's CPU use in cores.
+ */
 async function poll(server: Server, seconds: number, withWrites: boolean): Promise<number> {
   const paths = pollPaths(server);
   const { stat } = server.subject;
@@ -156,7 +159,8 @@ async function poll(server: Server, seconds: number, withWrites: boolean): Promi
   }
   await Promise.all(answers);
   assert.deepEqual(failures, []);
-  // The CPU that these requests cost, per second of their schedule: a slow server gains nothing by being late.
+  // Divide by the scheduled duration, not the real one, so that a slow server does not appear
+  // cheaper.
   return (stat.cpuSeconds() - startCpu) / seconds;
 }
 

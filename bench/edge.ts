@@ -1,6 +1,7 @@
 /**
- * What the HTTPS proxy costs beside Caddy and Traefik: TLS with a P-256 key in, HTTP/1.1 out to the same task, and
- * only Skein logs requests. The proxies take turns, and the figure is work per CPU-second of the whole process.
+ * Compares the CPU cost of Skein's HTTPS proxy with Caddy's and Traefik's. Each terminates TLS with
+ * a P-256 key and forwards HTTP/1.1 to the same task; only Skein logs requests. The proxies are
+ * measured alternately, and the figure is work per CPU-second of the whole process.
  */
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
@@ -14,7 +15,7 @@ import type { Bench, Session } from './kit/bench.ts';
 import { CannotRun } from './kit/cannot-run.ts';
 import { EDGE_GOALS } from './kit/goals.ts';
 
-/** For the request log's last batch to reach the store, so that its cost counts too. */
+/** How long to wait for the request log's last batch to be stored, so that its cost counts too. */
 const LAST_BATCH_MS = 300;
 
 type Work = {
@@ -22,9 +23,12 @@ type Work = {
   readonly things: string;
   readonly path: string;
   readonly count: number;
-  /** Of h2load. */
+  /** The flags for h2load. */
   readonly flags: readonly string[];
-  /** Each node of three has a client, which sends a third of the requests. A rival gets all three clients. */
+  /**
+   * Whether three clients each send a third of the requests: to one of Skein's three nodes each, or
+   * all to Caddy or Traefik.
+   */
   readonly isSpread?: boolean;
 };
 
@@ -43,7 +47,7 @@ async function load({ host, ports }: Proxy, { path, count, flags, isSpread }: Wo
 const cpuSeconds = ({ processes }: Proxy): number =>
   processes.reduce((sum, each) => sum + each.cpuSeconds(), 0);
 
-/** After one round of warm-up. */
+/** The number of measured rounds, which follow one warm-up round. */
 const roundsOf = ({ pick }: Session): number => pick({ tiny: 1, short: 3, full: 7 });
 
 async function measure(session: Session, proxies: readonly Proxy[], work: Work): Promise<void> {
@@ -104,7 +108,10 @@ function worksOf({ pick }: Session): readonly Work[] {
   ];
 }
 
-/** A scenario's name after the benchmark's runs only that one. `goals` runs only what the goals need. */
+/**
+ * With a scenario's name as an argument, runs only that scenario. `goals` runs only those that have
+ * a goal.
+ */
 async function run(session: Session): Promise<void> {
   const isTiny = session.size === 'tiny';
   const hasLoad = missingCommands('h2load').length === 0;
@@ -146,7 +153,7 @@ async function run(session: Session): Promise<void> {
       processes.map((each) => each.residentBytes() / 2 ** 20),
     );
   }
-  // Last, because a search takes CPU and memory.
+  // Check the request log last, because searching it uses CPU and memory.
   await until(`${sent} requests are logged`, 120_000, async () => (await countLogged()) === sent);
 }
 

@@ -33,7 +33,7 @@ type Row = {
   readonly place: Place;
 };
 
-/** In this order, neighbours can share the deploy that prepares them. */
+/** The rows are ordered so that adjacent ones can share their preparatory deploy. */
 const ROWS: Readonly<Record<string, Row>> = {
   unchanged: { ...UNCHANGED, place: 'local' },
   line: { ...LINE, place: 'local' },

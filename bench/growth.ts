@@ -13,12 +13,13 @@ import { announce, runRow } from './million/run.ts';
 
 type Counts = readonly number[];
 
-/** Each size has the shape of the million: 200 tasks for each worker. */
+/** Every size keeps the ratio of the `million` benchmark: 200 tasks per worker. */
 const WORKERS_PER_SERVICE = 5;
 
 function seriesOf(session: Session): ReadonlyMap<string, readonly Row[]> {
   const replicas = session.size === 'tiny' ? 10 : 1000;
-  // The counts of services. One network's messages grow with its tasks times its nodes, so it ends earlier.
+  // The numbers of services. The networked series stops earlier, because one network's messages
+  // grow with its tasks times its nodes.
   const { plain, networked } = session.pick<{ plain: Counts; networked: Counts }>({
     tiny: { plain: [1, 2], networked: [1] },
     short: { plain: [10, 30, 100], networked: [10, 30] },

@@ -21,7 +21,9 @@ import { ENGINE_SIDE, headlineTable } from './tasks/table.ts';
 
 const SHORT = { tasks: 5000, workers: HEADLINE.workers, rounds: 3 };
 const SIZES = { tiny: { tasks: 2, workers: 2, rounds: 1 }, short: SHORT, full: SHORT };
-/** Each manager first creates and updates a service of this share of the tasks. */
+/**
+ * As a warm-up, each manager first creates and updates a service with this fraction of the tasks.
+ */
 const WARM_UP_SHARE = 0.2;
 /** How long a round of the default size takes, with its pauses, on two cores of a 2.4 GHz AMD EPYC. */
 const ROUND_SECONDS = { skein: 36, docker: 102 };
@@ -75,7 +77,8 @@ async function run(session: Session): Promise<void> {
       const all = [...(await SHAPES.both(side, tasks)), ...(await SHAPES.slow(side, tasks))];
       for (const measured of all)
         results.getOrInsert(measured.shape, new Map()).getOrInsert(side.name, []).push(measured);
-      // The removal of its tasks must not slow the next side down.
+      // Wait until the manager is idle, so that removing its tasks does not slow down the next
+      // side.
       await untilAtRest(side.manager.stat);
     }
     // A round takes minutes, so each one reports the results so far.

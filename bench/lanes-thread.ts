@@ -1,4 +1,7 @@
-/** The far side of bench/lanes.ts: counts or echoes, over a lane or over postMessage. */
+/**
+ * The thread of bench/lanes.ts: it counts records and answers pings, over a lane or over
+ * postMessage.
+ */
 import { parentPort } from 'node:worker_threads';
 import { serveBlocking, type ThreadStart } from '../src/shared/lanes/serve.ts';
 
@@ -25,7 +28,7 @@ function counter(): (message: ToBench) => FromBench | undefined {
   };
 }
 
-/** Entry of the engine. */
+/** The entry point for the variant that uses a lane. */
 export function run(start: ThreadStart): void {
   const answer = counter();
   serveBlocking<ToBench, FromBench>(start, {
@@ -40,7 +43,7 @@ export function run(start: ThreadStart): void {
   });
 }
 
-/** Serves postMessage instead. */
+/** The entry point for the variant that uses postMessage. */
 export function runPort(): void {
   const port = parentPort;
   if (port === null) throw new Error('runs in a thread only');

@@ -1,7 +1,8 @@
 /**
- * Lanes beside postMessage: records a second to a thread, and round trips with one in flight.
+ * Compares lanes (Skein's channels between threads) with postMessage: records per second to a
+ * thread, and the latency of one round trip at a time.
  *
- * Both sides carry the same objects; the count that comes back is checked before a rate is told.
+ * Both carry the same objects. The thread's count of records is checked before a rate is reported.
  */
 import assert from 'node:assert/strict';
 import { Worker } from 'node:worker_threads';
@@ -10,7 +11,7 @@ import type { Bench, Session } from './kit/bench.ts';
 import { micro } from './kit/micro.ts';
 import type { FromBench, ToBench } from './lanes-thread.ts';
 
-/** A way to a thread: sends a batch in one turn, and hears its answers. */
+/** A channel to a thread. `send` sends a batch within one event-loop iteration. */
 type Variant = {
   readonly send: (messages: readonly ToBench[]) => Promise<void>;
   /** Sends one message and waits for its answer. */
@@ -18,7 +19,7 @@ type Variant = {
   readonly close: () => Promise<void>;
 };
 
-/** About what a task looks like on a boundary that carries whole ones: some 320 bytes packed. */
+/** A record about the size of a whole task: some 320 bytes when serialized. */
 function taskRecord(id: number): unknown {
   return {
     id: `task-${id}`,
@@ -61,7 +62,7 @@ async function openLane(): Promise<Variant> {
   return {
     send: async (messages) => {
       for (const message of messages) lane.send(message);
-      // The end of the turn; and the back-pressure that a producer owes.
+      // Yield so that the lane flushes, and then respect its back-pressure.
       await Promise.resolve();
       if (lane.full) await lane.ready();
     },

@@ -21,7 +21,8 @@ export const bench: Bench = {
     const plans: readonly Plan[] = [
       { ...sized, shapes: ['one', 'update', 'drain'] },
       { ...sized, shapes: ['update'], tasks: [sized.workers], parallelism: 1, once: ['update'] },
-      // Its short heartbeat period would add to the CPU time of other work.
+      // Node loss gets its own cluster, because its short heartbeat period would add to the CPU
+      // time of other work.
       { ...sized, shapes: ['loss'] },
       { ...sized, shapes: ['one', 'update', 'failover'], managers: 3 },
     ];

@@ -1,11 +1,11 @@
 /**
- * Durable commits through the log of one manager, from one in flight to very many, beside the disk's own
- * synced writes in the same run. Store, raft and log are those of a manager that is alone.
+ * Measures durable commits through the store and raft log of a single manager, from one concurrent
+ * commit to many, compared with the disk's raw synced writes in the same run.
  *
- * `npm run bench -- log [IN_FLIGHT ...]` for numbers of one's own.
+ * `npm run bench -- log [IN_FLIGHT ...]` chooses the numbers of concurrent commits.
  *
- * When all rounds are over the log is closed and opened again, and all that was acknowledged must stand in
- * it before a figure is told.
+ * After the last round the log is closed and reopened, and it must contain every acknowledged write
+ * before a figure is reported.
  */
 import assert from 'node:assert/strict';
 import { mkdtemp, rm } from 'node:fs/promises';
@@ -21,7 +21,7 @@ import { startMember, type MemberOptions } from './raft/member.ts';
 const IN_FLIGHT = [1, 64, 1024, 16_384] as const;
 const RATIO_GOAL = { atMost: 2 } as const;
 
-/** Plays all loads on a new member, which is stopped then. */
+/** Runs all loads on a new raft member, and then stops it. */
 async function playOn(session: Session, options: MemberOptions, file: RawFile) {
   await using member = await startMember(options);
   const clients = new Clients(member.store);

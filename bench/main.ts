@@ -1,4 +1,7 @@
-/** The benchmarks' command line. Each benchmark runs in a process of its own, so none finds another's memory. */
+/**
+ * The benchmarks' command line. Each benchmark runs in its own process, so that none is affected by
+ * another's heap.
+ */
 import { spawnSync } from 'node:child_process';
 import { appendFileSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -34,13 +37,13 @@ const OPTIONS = {
   verbose: { type: 'boolean', default: false },
   json: { type: 'string' },
   out: { type: 'string', default: 'bench-results' },
-  /** Passed on to the benchmark, among its arguments. */
+  /** These flags are passed on to the benchmark as arguments. */
   minutes: { type: 'string' },
   binary: { type: 'string' },
   subjects: { type: 'string' },
   rows: { type: 'string' },
   rounds: { type: 'string' },
-  /** This process is to run the benchmark itself. */
+  /** Internal: runs the benchmark in this process instead of a child process. */
   here: { type: 'boolean', default: false },
 } as const;
 
@@ -94,7 +97,8 @@ async function runApart(bench: string, json: string | undefined): Promise<number
   const file = fileURLToPath(import.meta.url);
   const command = ['--expose-gc', file, '--here', ...options, ...to, '--', bench, ...args];
   const env = { ...process.env, ...(await BENCHES[bench]?.())?.bench.environment };
-  // Ctrl-C reaches the benchmark too. This process waits until that has cleaned up.
+  // Ctrl-C reaches the child process too, so ignore it here and wait until the child has cleaned
+  // up.
   process.on('SIGINT', ignore);
   const { status, signal } = spawnSync(process.execPath, command, { stdio: 'inherit', env });
   process.off('SIGINT', ignore);
@@ -102,7 +106,10 @@ async function runApart(bench: string, json: string | undefined): Promise<number
   return status ?? 1;
 }
 
-/** One that fails leaves what it had measured, and the others go on. */
+/**
+ * Runs all benchmarks and writes the report. If one fails, its results so far are kept and the
+ * others still run.
+ */
 async function runAll(): Promise<number> {
   mkdirSync(values.out, { recursive: true });
   const json = values.json ?? join(values.out, 'results.jsonl');
@@ -139,7 +146,7 @@ function writeReport(json: string): number {
 
 async function main(): Promise<number> {
   if (mistake !== undefined) {
-    // The rest of Node's message is about positional arguments.
+    // Cut off the rest of Node's message, which is about positional arguments.
     process.stderr.write(`${mistake.split('. To specify')[0]}\n\n${USAGE}`);
     return 2;
   }

@@ -34,7 +34,7 @@ const WAIT_MS = 180_000;
 const HOST = 'web.test';
 const SERVE = 'echo hello >/index.html; echo serving; exec httpd -f -h /';
 
-/** The manager always runs. */
+/** The values of `--subjects`. The manager runs even if it is not named. */
 const SUBJECTS = ['manager', 'worker', 'companion', 'shop'] as const;
 /** V8 returns unused heap to the system some seconds after a thread's last work. */
 const SETTLE_MS = { tiny: 0, short: 40_000, full: 120_000 } as const;
@@ -45,14 +45,17 @@ const CONSOLE_MS = 40_000;
 type Side = keyof typeof MEMORY_GOALS_MIB | 'manager with its HTTP thread';
 type Host = Awaited<ReturnType<Lab['startEngine']>>;
 type Run = { readonly session: Session; readonly undo: Undo; readonly directory: string };
-/** One file's cluster. `id` keeps its names apart from the other's. */
+/**
+ * The cluster of one measured binary. `id` keeps its names distinct from those of the other
+ * binary's cluster.
+ */
 type Setup = {
   readonly lab: Lab;
   readonly file: string;
   readonly id: number;
   readonly subjects: readonly string[];
 };
-/** In MiB. */
+/** One memory reading, in MiB. */
 type Reading = { readonly side: Side; readonly metric: 'pss' | 'private'; readonly value: number };
 
 function read(side: Side, daemon: Daemon): Reading[] {
@@ -64,7 +67,10 @@ function read(side: Side, daemon: Daemon): Reading[] {
   ];
 }
 
-/** @param others the same readings of another file */
+/**
+ * Records memory readings with their goals. @param others the same readings of another binary, for
+ * comparison
+ */
 function record(
   session: Session,
   readings: readonly Reading[],
@@ -205,7 +211,7 @@ async function measureSingleFile(
   return [...readings, ...read('manager in use', manager)];
 }
 
-/** Memory does not depend on the host's load, so the files run at once. */
+/** Measures the binaries concurrently, since memory use does not depend on the host's load. */
 async function measureSingleFiles(
   context: Run,
   files: readonly string[],
@@ -213,7 +219,7 @@ async function measureSingleFiles(
 ): Promise<void> {
   using lab = new Lab();
   const runs = files.map((file, id) => measureSingleFile(context, { lab, file, id, subjects }));
-  // Each stops its processes before a failure is reported.
+  // Wait until every run has stopped its processes before reporting a failure.
   await Promise.allSettled(runs);
   const [readings = [], others] = await Promise.all(runs);
   record(context.session, readings, others);

@@ -1,7 +1,8 @@
 /**
- * What a published port costs: the same clients and task directly, through the proxy that a Docker Engine
- * starts for each port, through one node, and through two, which speak HTTP/2 with certificates. Clients,
- * task and each proxy are processes of their own. All ways take turns, round by round.
+ * Measures the overhead of a published port. The same clients reach the same task directly, through
+ * Docker's userland proxy, through one node, and through two nodes, which use HTTP/2 with mutual
+ * TLS. The clients, the task and each proxy are separate processes. Each round measures every path
+ * once.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Bench, Goal, Session } from './kit/bench.ts';
@@ -12,7 +13,7 @@ import { type Variant, Variants } from './mesh/paths.ts';
 
 const MANY = 100;
 
-/** Of what is reached directly, through one node. */
+/** The goals for the path through one node, as a fraction of the direct connection's rate. */
 const GOALS: Readonly<Record<string, Goal>> = {
   connections: { atLeast: 0.25 },
   'MiB, 1 stream': { atLeast: 0.4 },
@@ -26,7 +27,7 @@ type Work = {
 
 type Sample = { readonly rate: number; readonly cpuMicros: number | undefined };
 
-/** What each way did, round by round; a first round is not counted. */
+/** Measures each path's rate and CPU cost in each round, after one warm-up round. */
 async function samplesOf(variants: readonly Variant[], rounds: number, work: Work) {
   const samples = new Map<string, Sample[]>(variants.map(({ name }) => [name, []]));
   for (let round = 0; round <= rounds; round += 1) {
@@ -62,7 +63,7 @@ function report(
   }
 }
 
-/** What a proxy holds for each open connection, in KiB. */
+/** Measures each proxy's memory per open connection, in KiB. */
 async function memory(
   session: Session,
   variants: readonly Variant[],
@@ -100,7 +101,7 @@ async function publishedPorts(session: Session): Promise<void> {
       run: (variant, mebibytes) => megabytes(variant, mebibytes, MANY),
     },
   ];
-  // Before anything else has made the proxies grow.
+  // Measure memory first, before other work has grown the proxies' heaps.
   await memory(session, variants.all, count(10, 1000, 2000));
   const rounds = count(1, 3, 7);
   for (const work of works)
@@ -109,7 +110,7 @@ async function publishedPorts(session: Session): Promise<void> {
 
 const PARTS = { ports: publishedPorts, vip: virtualIps, changes: networkChanges };
 
-/** The name of a part after the benchmark's name runs only that part. */
+/** With a key of `PARTS` as an argument, runs only that part. */
 async function run(session: Session): Promise<void> {
   const all = Object.entries(PARTS);
   const named = all.filter(([name]) => session.args.includes(name));

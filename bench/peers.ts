@@ -36,7 +36,8 @@ async function startSubjects(plan: Plan, session: Session, undo: Undo): Promise<
   undo.add('remove the files', () => rmSync(directory, { recursive: true }));
   const network = new LabNetwork(undo);
   const subjects: Subject[] = [];
-  // One after the other, so that nothing is still starting when a failure is cleaned up.
+  // Start the subjects sequentially, so that nothing is still starting when a failure is cleaned
+  // up.
   for (const name of plan.subjects) {
     subjects.push(await starters[name](await Host.start(join(directory, name), network, undo)));
   }
@@ -59,7 +60,7 @@ async function run(session: Session): Promise<void> {
   const subjects = await startSubjects(plan, session, undo);
   for (const { name, version } of subjects) session.note(`${name}: ${version}`);
   const settleMs = session.pick({ tiny: 0, short: 15_000, full: 60_000 });
-  // A node describes itself every 20 s. The median of shorter rounds would leave that out.
+  // A node refreshes its description every 20 s. The median of shorter rounds would miss that cost.
   const windowMs = session.pick({ tiny: 100, short: 20_000, full: 20_000 });
   const figures: Figure[] = [];
   let needsWarmUp = session.size !== 'tiny';

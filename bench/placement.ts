@@ -1,14 +1,15 @@
 /**
- * The placement core alone: decisions a second at SwarmKit's own benchmark shapes and at harder ones,
- * each task a group of its own and as tasks of services. Before a scenario is timed, every decision
- * of it is held against a plain heap's; the plain heap itself is held against the slow oracle.
+ * Measures the scheduler's core alone, in decisions per second, on the scenarios of SwarmKit's
+ * scheduler benchmark and on harder ones. Each runs with one service per task, and with tasks
+ * grouped into services. Before a scenario is timed, every decision is checked against a simple
+ * heap-based scheduler, which is itself checked against the brute-force oracle.
  *
- * What is timed is all that a decision takes: shapes and tasks coming in, and the turns. The nodes and
- * the profiles are known before, as in a cluster that has been running.
+ * The time includes receiving the shapes and tasks, and the scheduling passes. Nodes and profiles
+ * are loaded beforehand, as in a running cluster.
  *
- * `npm run bench -- placement TEXT` runs the scenarios whose name has the text. With SKEIN_BASE set to
- * the folder of another checkout, its engine is measured instead: run both in turn. (Not in one process:
- * there two engines were seen to halve each other's speed.)
+ * `npm run bench -- placement TEXT` runs the scenarios whose name contains TEXT. If SKEIN_BASE is
+ * the directory of another checkout, that one's scheduler is measured instead. Compare the two in
+ * separate runs: in one process they were seen to halve each other's speed.
  */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
@@ -22,10 +23,16 @@ import { FULL, SHORT, TINY, type Grouping, type Scenario } from './placement/sce
 
 const GOAL = { atLeast: 2_000_000 };
 
-/** Decisions of a round at least, over as many engines as that takes: the clocks are coarse. */
+/**
+ * The minimum number of decisions per round, because the clocks are coarse. A small scenario is
+ * repeated on several scheduler instances.
+ */
 const PER_ROUND_MIN = 500_000;
 
-/** The plain heap's decisions are those of the oracle, which looks at every node for every task. */
+/**
+ * Asserts that the heap-based reference scheduler makes the same decisions as the brute-force
+ * oracle.
+ */
 function checkHeap(script: Script, name: string): void {
   const oracle = new Oracle();
   const profiles = new Map(
@@ -66,7 +73,10 @@ function checkHeap(script: Script, name: string): void {
   );
 }
 
-/** Makes a round of as many engines as the clocks ask for. */
+/**
+ * Returns the setup of a round, which runs the script on enough scheduler instances to reach
+ * `PER_ROUND_MIN` decisions.
+ */
 function rounds(make: () => PlacementAlgorithm, script: Script): () => Round {
   const count = Math.ceil(PER_ROUND_MIN / script.tasks.length);
   return () => {
@@ -107,7 +117,7 @@ async function measure(
   );
 }
 
-/** This checkout's engine, or that of another where one is given. */
+/** Returns a factory for this checkout's scheduler, or for that of the checkout in SKEIN_BASE. */
 async function makersOf(): Promise<Makers> {
   const folder = process.env['SKEIN_BASE'];
   if (folder === undefined) return { engine: () => new Placer() };
@@ -117,9 +127,10 @@ async function makersOf(): Promise<Makers> {
 }
 
 /**
- * A round's engine is new, and its columns grow from nothing. glibc gives each column that was outgrown
- * back to the system, and the next one is new pages again: their faults can cost more than the decisions.
- * Here the process keeps what it freed, as a thread does whose columns have grown once. In bytes.
+ * Settings, in bytes, that make glibc keep freed memory. Each round has a new scheduler, whose
+ * arrays grow from nothing. By default glibc returns each outgrown array to the kernel, and the
+ * page faults for the next can cost more than the decisions. A long-running thread, whose arrays
+ * have already grown, does not pay that.
  */
 const KEEP_FREED_MEMORY = {
   MALLOC_MMAP_THRESHOLD_: String(2 ** 25),

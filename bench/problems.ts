@@ -66,7 +66,8 @@ async function run(session: Session): Promise<void> {
   await manager.remove(serviceId);
   const task = { ...spec.task, placement: { constraints: ['node.labels.missing==yes'] } };
   await control.CreateService({ spec: { ...spec, task } });
-  // A task is listed only after its grace period.
+  // A pending task is listed as a problem only after a grace period, which is too long for a tiny
+  // run.
   if (session.size === 'tiny') return;
   await until('no task has a node', WAIT_MS, async () => (await affected()) === tasks);
   await measure('none has a node', calls);

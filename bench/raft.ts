@@ -1,10 +1,11 @@
 /**
- * Commits through raft, synced to the disks of three managers: from one client to very many. What one manager
- * does is bench/log.ts.
+ * Measures durable raft commits on three managers, from one client to many. bench/log.ts measures a
+ * single manager.
  *
- * The managers are real members: log on a disk, gRPC over loopback and mutual TLS. The leader runs here,
- * with its clients; each follower in a process of its own. All that was acknowledged must stand on every
- * member before a figure is told. The disk's own synced write is measured in every round beside.
+ * The managers are real raft members, with a log on disk and gRPC over loopback with mutual TLS.
+ * The leader and its clients run in this process, and each follower in its own. Before a figure is
+ * reported, every member must have all acknowledged writes. Each round also measures the disk's raw
+ * synced write for comparison.
  */
 import assert from 'node:assert/strict';
 import { mkdtemp, rm } from 'node:fs/promises';

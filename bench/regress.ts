@@ -37,7 +37,7 @@ function planOf({ args, size }: Session) {
   const rows = select('rows', flags.rows ?? defaults.rows, ROWS).map((name) => ({
     name,
     row: all[name],
-    // Rounds with batched reports are the shortest, and vary most.
+    // The `batched` row gets twice the rounds, because its rounds are the shortest and vary most.
     rounds: count('rounds', flags.rounds) ?? defaults.rounds * (name === 'batched' ? 2 : 1),
   }));
   return { rows, commit: flags.base };
@@ -66,7 +66,7 @@ async function measure(
 async function run(session: Session): Promise<void> {
   const { rows, commit } = planOf(session);
   using undo = new Undo();
-  // The smallest run must work without the repository's history.
+  // A tiny run compares the tree with itself, because it must work without the Git history.
   const directory = process.env['SKEIN_BASE'] ?? (session.size === 'tiny' ? TREE : undefined);
   const base =
     commit === undefined && directory !== undefined

@@ -1,15 +1,15 @@
 /**
- * Workers that are only there: what a real `skein manager` takes while all do nothing but send
- * heartbeats, and how soon all are back when it was started again on its data, after a crash and after
- * an orderly stop.
+ * Measures idle workers: what a real `skein manager` uses while they only send heartbeats, and how
+ * soon all have reconnected after it is restarted on its data, following a crash or a graceful
+ * stop.
  *
  *     npm run bench -- sessions --full
  *     npm run bench -- sessions -- --workers 5000 --processes 2 --endings kill
  *     SKEIN_BASE=DIR npm run bench -- sessions -- --returns 5 --processes 1
  *
- * Each worker has an identity and a connection of its own and comes back as Skein's agent does, or with
- * `--engines` as a Docker Engine does. Each runs one task, which must be the same after a restart. A worker is back when the manager's own store
- * has it READY.
+ * Each worker has its own identity and connection. It reconnects as Skein's agent does or, with
+ * `--engines`, as a Docker Engine does. Each runs one task, which must survive the restart. A
+ * worker counts as reconnected when the manager's store has it as READY.
  */
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -42,7 +42,7 @@ const FULL: readonly Plan[] = [500, 5000].map((workers) => ({
   endings: ['kill', 'stop'],
 }));
 
-/** A plan of the command line; undefined without one. */
+/** Builds a plan from the command line's flags; undefined if there are none. */
 function planned(
   args: readonly string[],
 ): (Plan & { readonly rounds: number | undefined }) | undefined {
@@ -72,13 +72,13 @@ function planned(
   };
 }
 
-/** For up to 5,000 workers. */
+/** The manager's CPU and memory goals, which hold for up to 5,000 workers. */
 const GOALS = {
   cores: { atMost: 0.5 },
   peakMiB: { atMost: 1024 },
 } as const;
 
-/** What joining left behind is done by then. */
+/** How long to wait after the workers have joined, so that the resulting work has finished. */
 const SETTLE_MS = 3000;
 const MIB = 2 ** 20;
 

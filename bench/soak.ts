@@ -21,7 +21,10 @@ import { type Certificate, CONSOLE_PORT, newCertificate, Workload } from './soak
 import { ProcessStat } from './support/process-stat.ts';
 
 const BUILD = join(import.meta.dirname, '../tools/binary/build.ts');
-/** Shares no factor with the periods of the load, so that samples meet all its phases. */
+/**
+ * The sampling interval. It shares no factor with the load's periods, so that samples fall into all
+ * of their phases.
+ */
 const SAMPLE_MS = 7000;
 const ROWS = 30;
 
@@ -48,7 +51,7 @@ function startHosts(undo: Undo, built: string, { chain, key }: Certificate): Pro
 
 type Watched = { readonly hosts: Hosts; readonly series: Series; readonly load: Load };
 
-/** Samples a host, and prints `ROWS` of its samples over the run. */
+/** Returns the operation that samples a host, and prints `ROWS` of its samples over the run. */
 function sampling({ hosts, series, load }: Watched, host: Host, minutes: number): Operation {
   const node = hosts.node(host);
   const stat = new ProcessStat(node?.pid);
@@ -74,7 +77,10 @@ function sampling({ hosts, series, load }: Watched, host: Host, minutes: number)
   return { name: `sample of the ${host.name}`, everyMs: SAMPLE_MS, run: sample };
 }
 
-/** Starts no node, because it runs with the tests: it only checks that this process can be sampled. */
+/**
+ * The tiny size runs with the tests, so it starts no node: it only checks that this process can be
+ * sampled.
+ */
 function runTiny(session: Session): void {
   const series = new Series(session);
   series.add(0, 'itself', readProcess(process.pid));

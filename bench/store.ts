@@ -1,9 +1,10 @@
 /**
- * The store alone, its log answering at once: what a task costs to create, change, find, snapshot and
- * restore, how many bytes it takes, and how long the longest turn of the event loop is.
+ * Measures the store alone, with a raft log that commits at once: what a task costs to create,
+ * change, find, snapshot and restore, how many bytes it takes, and how long the longest event-loop
+ * iteration is.
  *
- * `npm run bench -- store [TASKS ...]` for sizes of one's own. Each life of a store is run several
- * times, the largest once, and its results are checked before a figure is told.
+ * `npm run bench -- store [TASKS ...]` chooses the sizes. Each size runs several times, the largest
+ * once, and its results are checked before a figure is reported.
  */
 import assert from 'node:assert/strict';
 import { setImmediate as nextTurn } from 'node:timers/promises';
@@ -14,7 +15,7 @@ import { newId, open, random, TRANSACTIONS_PER_TURN, writes, type Opened } from 
 import { lookUps, snapshotAndRestore } from './store/reads.ts';
 import { creations, nodeIds, NODES, running, SERVICES } from './store/tasks.ts';
 
-/** So many tasks are to keep the goal, and take long enough for one round. */
+/** From this many tasks on, the memory goal applies, and one round takes long enough. */
 const MANY = 1_000_000;
 const MEMORY_GOAL = { atMost: 1024 } as const;
 
@@ -41,7 +42,10 @@ async function fill(bench: Opened, ids: readonly string[]): Promise<void> {
   );
 }
 
-/** One life of a store with so many tasks. */
+/**
+ * Runs one round on a new store: creates `count` tasks, and changes, reads, snapshots and removes
+ * them.
+ */
 async function live(count: number, figures: Figures): Promise<void> {
   globalThis.gc?.();
   await nextTurn();

@@ -18,9 +18,12 @@ import { skeinBinary } from './support/binary.ts';
 import { dockerSide, processesOf, type Side, skeinSide, startHost } from './traffic/sides.ts';
 import { type Work, WORKS } from './traffic/works.ts';
 
-/** One for each client. */
+/** The smallest request count: one for each concurrent client. */
 const FEWEST_REQUESTS = 32;
-/** For connections to close and the request log to be stored, so that their cost counts too. */
+/**
+ * How long to wait for connections to close and the request log to be stored, so that their cost
+ * counts too.
+ */
 const TAIL_MS = 300;
 const SETTLE_MS = 15_000;
 
@@ -50,7 +53,7 @@ async function costOf(side: Side, work: Work): Promise<Cost> {
   return { 'whole path': (1000 * allMs) / work.count, proxy: (1000 * proxyMs) / work.count };
 }
 
-/** By side. The first round warms up, and is not counted. */
+/** Returns each side's costs per round. The first round is a warm-up, and is not counted. */
 async function measure(
   sides: readonly Side[],
   work: Work,

@@ -17,7 +17,10 @@ import { receivedBytes, Site } from './transfers/site.ts';
 
 const GOAL = { atLeast: 0.7 } as const;
 const SAMPLE_MS = 10;
-/** The part of the bytes at each end that is not timed. It holds a command's small calls. */
+/**
+ * The fraction of the bytes at the start and at the end that is not timed, because it includes a
+ * command's small calls.
+ */
 const MARGIN = 0.05;
 
 type Result = { readonly mibPerSecond: number; readonly seconds: number };
@@ -86,7 +89,9 @@ async function run(session: Session): Promise<void> {
     );
   }
 
-  /** By size, because TCP's slow start weighs more in a small transfer. */
+  /**
+   * The `ssh cat` baseline for each size, because TCP's slow start weighs more in a small transfer.
+   */
   const baselines = new Map<number, Result>();
   for (const [name, row] of Object.entries(ROWS)) {
     if (!names.includes(name)) continue;

@@ -21,7 +21,7 @@ type Row = {
   readonly workers: number;
   readonly tasks: number;
   readonly isSlow: boolean;
-  /** The first is compared with each of the others. */
+  /** The variants to measure. The first is compared with each of the others. */
   readonly variants: readonly Variant[];
 };
 
@@ -50,7 +50,7 @@ async function measureRow(row: Row, rounds: number): Promise<Map<string, Start[]
     clusters.push([side, await joinWorkers(manager, { workers, threads }, undo)]);
   }
   const service = { name: 'web', replicas, isSlow };
-  // A warm-up.
+  // Warm each cluster up with an untimed start.
   await Promise.all(clusters.map(([, cluster]) => measureStart(cluster, service)));
   const starts = new Map<string, Start[]>();
   for (let round = 0; round < rounds; round += 1) {

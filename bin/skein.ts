@@ -1,8 +1,8 @@
-/** Runs one command of `src/main/commands`; its exit code tells the truth. */
+/** Runs the command from `src/main/commands` that the arguments name, and exits with its code. */
 import { enableCompileCache } from 'node:module';
 import { start } from '../src/main/start.ts';
 
 const { directory } = enableCompileCache();
-// Threads have their own module loaders, which learn of the cache by this only.
+// Threads have their own module loaders, which find the compile cache only through this variable.
 if (directory !== undefined) process.env['NODE_COMPILE_CACHE'] ??= directory;
 await start(process.argv.slice(2));

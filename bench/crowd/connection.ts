@@ -1,6 +1,6 @@
 /**
- * A simulated worker's connection to its manager: the mutual TLS of every node, and calls over it by a
- * light HTTP/2 (`http2.ts`). What a turn of the event loop brings is sent together.
+ * A simulated worker's connection to its manager: mutual TLS as on a real node, with a minimal
+ * HTTP/2 client (`http2.ts`). All output of one event-loop iteration is sent in one write.
  */
 import type { TLSSocket } from 'node:tls';
 import {
@@ -24,7 +24,10 @@ export class CrowdConnection {
   #client: Http2Client | undefined;
   #unsent: Buffer[] = [];
 
-  /** Connects; `onReady` may call. `onEnd` hears once why it is over, unless by `close`. */
+  /**
+   * Connects, and calls `onReady` once calls can be made. `onEnd` receives the error if the
+   * connection fails or the manager closes it.
+   */
   constructor(target: ManagerTarget, onReady: () => void, onEnd: (error: Error) => void) {
     this.#onEnd = onEnd;
     const socket = connectToManager(target, () => {
@@ -39,7 +42,10 @@ export class CrowdConnection {
     socket.once('close', () => onEnd(new Error('the manager closed the connection')));
   }
 
-  /** Begins a call with one request. It ends at once, and all with it, when the manager takes no more. */
+  /**
+   * Starts a call with one request. If the manager accepts no more calls, the call and the
+   * connection end at once.
+   */
   call(headers: Headers, request: Uint8Array, events: CallEvents): void {
     const client = this.#client;
     if (client !== undefined && !client.isLeaving) {
@@ -50,7 +56,7 @@ export class CrowdConnection {
     events.onEnd();
   }
 
-  /** Cuts the connection; its calls end. */
+  /** Destroys the connection, and ends its calls. */
   close(): void {
     this.#socket.destroy();
     this.#client?.endAll();
@@ -66,7 +72,7 @@ export class CrowdConnection {
 
   #send(bytes: Buffer): void {
     this.#unsent.push(bytes);
-    // After all that goes on in this turn, promises too.
+    // Flush after the current work has finished, so that its writes are combined.
     if (this.#unsent.length === 1) process.nextTick(() => this.#flush());
   }
 

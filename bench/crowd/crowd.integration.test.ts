@@ -1,4 +1,7 @@
-/** Keeps the Skein-like workers honest: they must open what a real worker with containers opens. */
+/**
+ * Checks that simulated Skein workers are realistic: they must open the same streams and make the
+ * same calls as a real worker with containers.
+ */
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
@@ -29,13 +32,19 @@ const ANSWERS = new Map<string, object>([
   [Dispatcher.Heartbeat.path, { period: { seconds: 1, nanos: 0 } }],
 ]);
 
-/** Each message on these is an order, which a worker would carry out. */
+/**
+ * The mock manager sends nothing on these streams, because a worker would execute any message as a
+ * command.
+ */
 const ORDERS = new Set<string>([LogBroker.ListenSubscriptions.path, NodeVolumes.WatchOrders.path]);
 
 const security = await newIdentity();
 const { credentials } = security;
 
-/** Answers each call with one message, and records it: a stream with its request, and a link with its greeting. */
+/**
+ * Starts a mock manager that answers each call with one message. It records each method, with the
+ * request of a stream and the hello message of a link.
+ */
 async function recordingManager(stack: AsyncDisposableStack) {
   const seen = new Set<string>();
   const counts = { heartbeats: 0 };
@@ -55,7 +64,8 @@ async function recordingManager(stack: AsyncDisposableStack) {
     stream.on('data', (chunk: Buffer) => {
       const [bytes] = reader.push(chunk);
       if (bytes === undefined || stream.headersSent) return;
-      // The request of a session describes the host.
+      // A session's request describes the host and so differs between the workers: do not compare
+      // it.
       const isCompared = responseStream && method !== Dispatcher.Session;
       seen.add(isCompared ? `${path} ${JSON.stringify(request.decode(bytes))}` : path);
       if (method === Dispatcher.Heartbeat) counts.heartbeats += 1;
@@ -70,11 +80,14 @@ async function recordingManager(stack: AsyncDisposableStack) {
   stack.defer(() => void server.close());
   const bound = server.address();
   assert(typeof bound === 'object' && bound !== null);
-  /** All that a worker opens at the start of a session is open a heartbeat later. */
+  /**
+   * Waits two heartbeats, by which time a worker has opened all its streams, and returns the
+   * recorded calls.
+   */
   const settled = async (): Promise<ReadonlySet<string>> => {
     const wanted = counts.heartbeats + 2;
     await until('two more heartbeats', 60_000, () => counts.heartbeats >= wanted);
-    // Only called while a manager is slow to open the session.
+    // Ignore `FindManagers`, which a worker calls only while a manager is slow to open the session.
     return seen.difference(new Set([Operations.FindManagers.path]));
   };
   return { address: `127.0.0.1:${bound.port}`, seen, settled };
@@ -129,14 +142,15 @@ function realWorker(address: string, { directory, socketPath }: MockEngine): Wor
   });
 }
 
-test('a Skein-like worker opens the streams and the link of a real one, and makes its reports', async (t) => {
+test('a simulated Skein worker opens the same streams and link as a real one, and sends the same reports', async (t) => {
   await using stack = new AsyncDisposableStack();
   const [ofReal, ofCrowd] = [await recordingManager(stack), await recordingManager(stack)];
   const real = realWorker(ofReal.address, stack.use(await emptyEngine()));
   await real.start();
   stack.defer(() => real.stop());
   const mesh = real.networking.mesh ?? assert.fail('the worker has no mesh');
-  // Its first container on a network opens more feeds. This host gets no bridge.
+  // A worker opens more streams for its first container on a network. Mock the bridge, so none is
+  // created on this host.
   t.mock.method(mesh.thread, 'bridge', () => Promise.resolve(''));
   await mesh.bridge({ networkId: 'network', gateway: '', subnet: '', tunnel: '', device: '' });
 

@@ -1,4 +1,4 @@
-/** A crowd of simulated workers in processes of their own, as its owner sees it. */
+/** Starts and controls a *crowd*: many simulated workers that run in child processes. */
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
@@ -46,7 +46,7 @@ const NOTHING: Counts = {
   held: 0,
 };
 
-/** One process of the crowd. */
+/** One child process, which runs a share of the workers. */
 class Part {
   readonly process: ChildProcess;
   counts: Counts = NOTHING;
@@ -143,7 +143,7 @@ export class Crowd implements AsyncDisposable {
     };
   }
 
-  /** Counts from zero. Returns now, by `clockMs`. */
+  /** Resets all counters to zero. Returns the current time of `clockMs`. */
   async reset(): Promise<number> {
     const atMs = clockMs();
     await this.#each(() => ({ t: 'reset' }));
@@ -154,7 +154,7 @@ export class Crowd implements AsyncDisposable {
     return atMs;
   }
 
-  /** Milliseconds of each heartbeat since the reset, shortest first. */
+  /** The round-trip time of each heartbeat since the reset, in milliseconds, shortest first. */
   async beatsMs(): Promise<Float64Array> {
     const answers = await this.#each(() => ({ t: 'beats' }));
     return Float64Array.from(answers.flatMap((a) => (a.t === 'beats' ? [...a.ms] : []))).toSorted();
@@ -170,7 +170,7 @@ export class Crowd implements AsyncDisposable {
     return answers.flatMap((answer) => (answer.t === 'holdings' ? answer.workers : []));
   }
 
-  /** Keeps the workers from running during `work`. */
+  /** Suspends the workers' processes while `work` runs. */
   async suspended<T>(work: () => Promise<T>): Promise<T> {
     for (const { process } of this.#parts) process.kill('SIGSTOP');
     try {
@@ -180,7 +180,7 @@ export class Crowd implements AsyncDisposable {
     }
   }
 
-  /** Cuts off so many workers, of all processes alike. */
+  /** Disconnects `count` workers permanently, evenly across the processes. */
   async lose(count: number): Promise<void> {
     const all = this.#parts.length;
     await this.#each((i) => ({ t: 'lose', count: Math.floor((count + i) / all) }));
@@ -191,12 +191,12 @@ export class Crowd implements AsyncDisposable {
     await this.#each((i) => ({ t: 'fail', count: Math.floor((count + i) / all) }));
   }
 
-  /** Lets the only task of a service exit with an error. */
+  /** Makes the only task of a service exit with an error. */
   async crash(serviceId: string): Promise<void> {
     await this.#each(() => ({ t: 'fail', count: 1, serviceId }));
   }
 
-  /** Resolves, with the time by `clockMs`, once the counts are as wanted. */
+  /** Waits until `done` accepts the counters, and returns the time of `clockMs`. */
   async until(what: string, timeoutMs: number, done: (counts: Counts) => boolean): Promise<number> {
     const deadline = clockMs() + timeoutMs;
     for (;;) {
@@ -221,7 +221,7 @@ export class Crowd implements AsyncDisposable {
     return this.#sum((stat) => stat.cpuSeconds());
   }
 
-  /** The largest resident size of each process so far, all together. */
+  /** The sum of the processes' peak resident memory, in bytes. */
   peakBytes(): number {
     return this.#sum((stat) => stat.peakBytes());
   }

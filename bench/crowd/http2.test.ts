@@ -6,7 +6,9 @@ import { test } from 'node:test';
 import { frame } from '../../src/main/cluster/rpc/frames.ts';
 import { callHeaders, Http2Client } from './http2.ts';
 
-/** A client on a socket to Node's own HTTP/2 server, which answers as `serve` says. */
+/**
+ * Starts Node's own HTTP/2 server with the handler `serve`, and returns a client connected to it.
+ */
 async function connected(serve: (stream: ServerHttp2Stream, path: string, body: Buffer) => void) {
   const server = createServer();
   server.on('stream', (stream: ServerHttp2Stream, headers) => {
@@ -31,7 +33,7 @@ async function connected(serve: (stream: ServerHttp2Stream, path: string, body: 
   return { client, [Symbol.dispose]: close };
 }
 
-/** Calls, and resolves with the messages of the answer once it has ended. */
+/** Makes a call, and resolves with the response's messages once it has ended. */
 function ask(client: Http2Client, path: string, request: Buffer, timeoutMs?: number) {
   return new Promise<Buffer[]>((resolve) => {
     const messages: Buffer[] = [];
@@ -61,7 +63,7 @@ const listOf = (path: string) => ({
   te: 'trailers',
 });
 
-test('header lists come whole, said anew or remembered', async () => {
+test('headers arrive intact, whether sent literally or as HPACK table indices', async () => {
   using to = await connected((stream, headers) => answer(stream, Buffer.from(headers)));
   const none = Buffer.alloc(0);
   for (const path of ['/a', '/b', '/a']) {
@@ -71,7 +73,7 @@ test('header lists come whole, said anew or remembered', async () => {
   }
 });
 
-test('requests and answers larger than every window come whole', async () => {
+test('requests and responses larger than the flow-control windows arrive intact', async () => {
   using to = await connected((stream, _, body) => answer(stream, body));
   const request = Buffer.alloc(3 << 20, 'x');
   for (let i = 0; i < 3; i += 1) {
@@ -89,7 +91,7 @@ test('a call that fails ends without a message', async () => {
   assert.deepEqual(await ask(to.client, '/reset', Buffer.alloc(1)), []);
 });
 
-test('pings are answered, and a goodbye is heard', async () => {
+test('the client answers a PING and notices a GOAWAY', async () => {
   using to = await connected((stream) => {
     const { session } = stream;
     session?.ping((error) => {
@@ -104,7 +106,7 @@ test('pings are answered, and a goodbye is heard', async () => {
 const head = (length: number, type: number, flags: number): Buffer =>
   Buffer.of(0, 0, length, type, flags, 0, 0, 0, 1);
 
-test('frames come whole, however they were cut', () => {
+test('frames are reassembled from input that arrives one byte at a time', () => {
   const messages: string[] = [];
   const client = new Http2Client(() => undefined);
   client.call(callHeaders('/a', 'b'), Buffer.alloc(0), {

@@ -1,21 +1,22 @@
 /**
- * The client's side of HTTP/2 as a simulated worker needs it: bytes in, bytes out, no socket. It sends
- * what a stock engine's library sends (a preface, settings, header lists that the other side's table
- * remembers, answers to pings and settings, windows kept in both directions) and reads no header list: a
- * call that had a message went well, and one that ended without has failed.
+ * A minimal HTTP/2 client for simulated workers: bytes in, bytes out, no socket. It sends what
+ * Docker Engine's gRPC library sends: the preface, settings, HPACK-indexed headers,
+ * acknowledgements of pings and settings, and window updates. It decodes no headers: a call that
+ * received a message has succeeded, and one that ended without a message has failed.
  *
- * Node's own costs a worker four times its TLS handshake, on the processors that the manager is measured
- * on: an engine has a processor of its own.
+ * Node's own client costs a worker four times as much CPU as its TLS handshake. That would distort
+ * the benchmark, since the workers share the measured manager's CPUs, while real engines have their
+ * own.
  */
 import { FrameReader } from '../../src/main/cluster/rpc/frames.ts';
 
 const PREFACE = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n');
 const HEAD_BYTES = 9;
-/** The size that every peer takes. */
+/** The largest frame that every HTTP/2 peer must accept. */
 const FRAME_BYTES_MAX = 16_384;
-/** What a connection and its streams may receive before anything is said of windows. */
+/** HTTP/2's initial flow-control window, for the connection and for each stream. */
 const WINDOW_BYTES = 65_535;
-/** What the other side may send ahead of our reading. */
+/** The receive windows that this client announces. */
 const STREAM_WINDOW_BYTES = 1 << 20;
 const CONNECTION_WINDOW_BYTES = 4 << 20;
 
@@ -54,7 +55,7 @@ function setting(id: number, value: number): Buffer {
   return bytes;
 }
 
-/** The beginning of every connection. */
+/** The first bytes of every connection: the preface, the settings and a window update. */
 const HELLO = Buffer.concat([
   PREFACE,
   frameOf(
@@ -71,15 +72,18 @@ const HELLO = Buffer.concat([
 
 const SETTINGS_ACK = frameOf(TYPE.settings, FLAG.ack, 0, Buffer.alloc(0));
 
-/** HPACK's forms of a field: all of it in the other side's table, or new to it and to be remembered. */
+/**
+ * HPACK's prefixes for a header field: an index into the peer's table, or a literal that the peer
+ * adds to it.
+ */
 const INDEXED = 0x80;
 const REMEMBERED = 0x40;
-/** Entries of its fixed table; ours come after them, the newest first. */
+/** The size of HPACK's static table. Dynamic entries follow it, newest first. */
 const FIXED_ENTRIES = 61;
 const METHOD_POST = INDEXED | 3;
 const SCHEME_HTTPS = INDEXED | 7;
 
-/** Names of the fixed table by their places. */
+/** The indices of header names in HPACK's static table. */
 const NAMES: Readonly<Record<string, number>> = {
   ':authority': 1,
   ':path': 4,
@@ -87,19 +91,22 @@ const NAMES: Readonly<Record<string, number>> = {
   'user-agent': 58,
 };
 
-/** Shorter than 127 bytes, which is all that a length of one byte can say. */
+/**
+ * Encodes an HPACK string literal. It must be shorter than 127 bytes, so that its length fits in
+ * one byte.
+ */
 function text(value: string): Buffer {
   const bytes = Buffer.from(value);
   if (bytes.length > 126) throw new RangeError(`too long for a header: ${value}`);
   return Buffer.concat([Buffer.of(bytes.length), bytes]);
 }
 
-/** One field of a header list, as it is said the first time. */
+/** A header field in its literal encoding, which is used the first time it is sent. */
 type Field = { readonly bytes: Buffer };
 
 const fields = new Map<string, Field>();
 
-/** The same object for the same field. */
+/** Returns the interned field for a name and value, so that fields can be compared by identity. */
 function field(name: string, value: string): Field {
   const key = `${name}: ${value}`;
   const known = fields.get(key);
@@ -112,7 +119,7 @@ function field(name: string, value: string): Field {
   return made;
 }
 
-/** The header list of a method's calls. */
+/** The headers that every call of one gRPC method sends. */
 export type CallHeaders = readonly Field[];
 
 export const callHeaders = (path: string, authority: string, timeoutMs?: number): CallHeaders => [
@@ -125,9 +132,9 @@ export const callHeaders = (path: string, authority: string, timeoutMs?: number)
 ];
 
 export type CallEvents = {
-  /** A message has come; the bytes are valid while the callee works on them. */
+  /** Called for each message. The bytes are valid only during the call. */
   readonly onMessage: (message: Buffer) => void;
-  /** The other side has ended the call. */
+  /** Called when the server has ended the call. */
   readonly onEnd: () => void;
 };
 
@@ -135,7 +142,7 @@ type Call = CallEvents & {
   readonly id: number;
   readonly reader: FrameReader;
   windowBytes: number;
-  /** Bytes that came since the other side was told that they were read. */
+  /** Bytes received since the last window update for this stream. */
   receivedBytes: number;
   unsent: Buffer | undefined;
 };
@@ -143,7 +150,7 @@ type Call = CallEvents & {
 export class Http2Client {
   readonly #send: (bytes: Buffer) => void;
   readonly #calls = new Map<number, Call>();
-  /** The fields in the other side's table, by when they came into it. */
+  /** The fields in the server's HPACK dynamic table, with their insertion order. */
   readonly #remembered = new Map<Field, number>();
   #nextId = 1;
   #rest: Buffer | undefined;
@@ -152,18 +159,18 @@ export class Http2Client {
   #receivedBytes = 0;
   #isLeaving = false;
 
-  /** `send` gets the bytes for the other side. */
+  /** @param send writes bytes to the server */
   constructor(send: (bytes: Buffer) => void) {
     this.#send = send;
     send(HELLO);
   }
 
-  /** Whether the other side has said goodbye: it takes no more calls. */
+  /** Whether the server has sent GOAWAY, and so accepts no more calls. */
   get isLeaving(): boolean {
     return this.#isLeaving;
   }
 
-  /** Begins a call with its one request, in a gRPC frame. */
+  /** Starts a call. `request` is its only message, already in a gRPC frame. */
   call(headers: CallHeaders, request: Buffer, events: CallEvents): void {
     const id = this.#nextId;
     this.#nextId += 2;
@@ -180,12 +187,12 @@ export class Http2Client {
     this.#sendRequest(call);
   }
 
-  /** The connection is over, and so are its calls. */
+  /** Ends all calls, after the connection has closed. */
   endAll(): void {
     for (const id of this.#calls.keys()) this.#end(id);
   }
 
-  /** @throws RangeError for what is no HTTP/2, or more of it than a simulated worker understands. */
+  /** Processes bytes from the server. @throws RangeError for invalid or unsupported HTTP/2 */
   receive(chunk: Buffer): void {
     let bytes = this.#rest === undefined ? chunk : Buffer.concat([this.#rest, chunk]);
     this.#rest = undefined;
@@ -195,7 +202,7 @@ export class Http2Client {
       this.#frame(bytes.subarray(0, end));
       bytes = bytes.subarray(end);
     }
-    // A copy: the rest of a page would be kept with it.
+    // Copy the incomplete frame, because a view would keep the whole chunk in memory.
     if (bytes.length > 0) this.#rest = Buffer.from(bytes);
   }
 
@@ -211,7 +218,7 @@ export class Http2Client {
     return Buffer.concat(parts);
   }
 
-  /** Sends of a request what the windows let through. */
+  /** Sends as much of a request as the flow-control windows allow. */
   #sendRequest(call: Call): void {
     while (call.unsent !== undefined) {
       const { length } = call.unsent;
@@ -247,7 +254,7 @@ export class Http2Client {
         return;
       case TYPE.windowUpdate:
         return this.#windowUpdate(stream, payload.readUInt32BE(0));
-      default: // what else there is says nothing to this side
+      default: // other frame types are ignored
     }
   }
 

@@ -1,4 +1,7 @@
-/** The process of a crowd of simulated workers; it obeys what its parent sends (`messages.ts`). */
+/**
+ * The entry point of a child process with simulated workers. It executes its parent's commands
+ * (`messages.ts`).
+ */
 import { fetchRoot, joinApproach, requestCertificate } from '../../src/main/cluster/ca/join.ts';
 import { REAL_TURNS } from '../../src/main/base/kit/turns.ts';
 import { Pace } from '../../src/main/orchestration/dispatcher/pace.ts';
@@ -9,12 +12,14 @@ import type { FromCrowd, Membership, ToCrowd } from './messages.ts';
 import { Tally } from './tally.ts';
 import { CrowdWorker } from './worker.ts';
 
-// Sessions fail by the thousand while a manager is away, and are not told apart by where they did.
+// Thousands of sessions fail while a manager is down, and their stack traces would only cost CPU.
 Error.stackTraceLimit = 0;
 
-/** Joins at the same time: more would only queue for the manager's handshakes. */
+/** How many workers join concurrently. More would only queue for the manager's TLS handshakes. */
 const JOINS_AT_ONCE = 10;
-/** How often counts are told: often enough to time a task by them, or the return of all. */
+/**
+ * How often the counters are sent to the parent: when timing tasks, and when timing reconnections.
+ */
 const COUNTS_PERIOD_MS = { tasks: 10, returns: 100 } as const;
 
 const notify = (message: FromCrowd): void => void process.send?.(message);
@@ -24,7 +29,10 @@ const failed = (error: unknown): void =>
     text: error instanceof Error ? (error.stack ?? error.message) : String(error),
   });
 
-/** Gives identities, one a call: made by the cluster for its token, or the one that is there. */
+/**
+ * Returns a function that gives a worker its credentials: issued by the cluster for a join token,
+ * or the fixed ones.
+ */
 async function identities(
   address: string,
   membership: Membership,
@@ -41,7 +49,9 @@ async function identities(
 }
 
 const tally = new Tally();
-/** Attempts begin in turn, a few in each turn of this process (`worker.ts`). */
+/**
+ * Spreads the workers' session attempts over event-loop iterations, a few in each (`worker.ts`).
+ */
 const pace = new Pace(0, REAL_TURNS);
 const workers: CrowdWorker[] = [];
 let reporting: NodeJS.Timeout | undefined;
@@ -71,7 +81,7 @@ async function join(order: Extract<ToCrowd, { t: 'join' }>): Promise<void> {
   notify({ t: 'joined' });
 }
 
-/** Lets tasks of all workers exit, evenly. */
+/** Makes `count` running tasks exit with an error, spread evenly over the workers. */
 function fail(count: number, serviceId: string | undefined): void {
   let left = count;
   for (const [i, worker] of workers.entries()) {

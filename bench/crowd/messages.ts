@@ -1,4 +1,4 @@
-/** What a crowd's process and whoever started it say to each other. */
+/** The messages between a process of simulated workers (a *crowd*) and its parent. */
 import type { Credentials } from '../../src/main/cluster/rpc/listener.ts';
 
 /**
@@ -29,9 +29,9 @@ export type Stream = (typeof STREAMS)[number];
 
 /** What one worker has received since the reset. */
 export type Traffic = {
-  /** Of gRPC messages, without the frames of HTTP/2 and TLS. */
+  /** Bytes of gRPC messages per stream, without HTTP/2 and TLS framing. */
   readonly bytes: Partial<Record<Stream, number>>;
-  /** When the last message came, by `clockMs`. */
+  /** When the last message arrived, as a time of `clockMs`. */
   lastAtMs: number;
 };
 
@@ -41,14 +41,17 @@ export type Holdings = {
   /** Running tasks, by service ID. */
   readonly counts: ReadonlyMap<string, number>;
   readonly addresses: readonly { readonly address: string; readonly isIngress: boolean }[];
-  /** The healthy addresses in its network feed. Only the first Skein-like worker decodes that. */
+  /**
+   * The healthy task addresses in its network feed. Only the first Skein-like worker decodes that
+   * feed.
+   */
   readonly known: readonly string[] | undefined;
 };
 
 /** How a worker reconnects. A Docker Engine has the same backoff as Skein's agent, but no reconnect window. */
 export type ReturnMode = 'skein' | 'engine' | false;
 
-/** How a worker becomes a member: by a join token, or with an identity that is made for it. */
+/** How a worker joins the cluster: with a join token, or with credentials that are given to it. */
 export type Membership =
   | { readonly by: 'token'; readonly token: string }
   | { readonly by: 'credentials'; readonly credentials: Credentials };
@@ -64,39 +67,41 @@ export type ToCrowd =
       readonly like: WorkerKind;
       readonly count: number;
       readonly report: ReportMode;
-      /** What a worker does when its session ends, which otherwise is a failure: opens another. */
+      /** How a worker reconnects when its session ends. With `false`, that end is a failure. */
       readonly returns: ReturnMode;
     }
-  /** Counts from zero. */
+  /** Resets the counters to zero. */
   | { readonly t: 'reset' }
   /** Asks how long the heartbeats since the reset took. */
   | { readonly t: 'beats' }
   | { readonly t: 'traffic' }
   | { readonly t: 'holdings' }
-  /** So many workers vanish: their connections are cut, and they do not come back. */
+  /** Disconnects `count` workers permanently. */
   | { readonly t: 'lose'; readonly count: number }
-  /** So many running tasks exit with an error, of any service or of one. */
+  /** Makes `count` running tasks exit with an error, of any service or only of `serviceId`. */
   | { readonly t: 'fail'; readonly count: number; readonly serviceId?: string }
   | { readonly t: 'leave' };
 
 export type Counts = {
-  /** Tasks heard of since the reset. */
+  /** Tasks assigned to the workers since the reset. */
   readonly assigned: number;
   /** Reports of RUNNING that the manager acknowledged. */
   readonly running: number;
   /** Reports of SHUTDOWN or FAILED that the manager acknowledged. */
   readonly ended: number;
-  /** Tasks that the manager took away. */
+  /** Tasks that the manager removed from the workers. */
   readonly removed: number;
   /** Calls of UpdateTaskStatus that were answered. */
   readonly calls: number;
   /** Attempts to open a session since the reset. */
   readonly tried: number;
-  /** Sessions opened since the reset: registered, and told of the worker's tasks. */
+  /**
+   * Sessions opened since the reset. A session counts once it has received its first assignments.
+   */
   readonly opened: number;
-  /** Sessions that stand now. */
+  /** Sessions that are currently open. */
   readonly sessions: number;
-  /** Tasks held now. */
+  /** Tasks that the workers currently have. */
   readonly held: number;
 };
 
@@ -104,7 +109,7 @@ export type FromCrowd =
   | { readonly t: 'joined' }
   | { readonly t: 'done' }
   | { readonly t: 'counts'; readonly counts: Counts }
-  /** Milliseconds of each heartbeat, from the call to its answer. */
+  /** The round-trip time of each heartbeat, in milliseconds. */
   | { readonly t: 'beats'; readonly ms: Float64Array }
   | { readonly t: 'traffic'; readonly workers: readonly Traffic[] }
   | { readonly t: 'holdings'; readonly workers: readonly Holdings[] }

@@ -62,7 +62,7 @@ async function laggingManager(lab: LabNetwork, lag: { readonly ms: number }, und
   return SkeinManager.start({ directory: scratch(undo), host, port: PORT, prefix, flags, undo });
 }
 
-longTest('a simulated Skein worker reports as a real one does', async (t) => {
+longTest('a simulated Skein worker reports statuses like a real one', async (t) => {
   using undo = new Undo();
   const start = () =>
     SkeinManager.start({ directory: scratch(undo), host: '127.0.0.1', port: 0, undo });
@@ -85,7 +85,7 @@ longTest('a simulated Skein worker reports as a real one does', async (t) => {
 
 const skip = whyNoEngine() ?? false;
 
-longTest('a simulated Docker Engine reports as a real one does', { skip }, async (t) => {
+longTest('a simulated Docker Engine reports statuses like a real one', { skip }, async (t) => {
   using undo = new Undo();
   const [lab, lag] = [new LabNetwork(undo), { ms: 0 }];
   const [ofReal, ofCrowd] = [

@@ -8,7 +8,10 @@ import { DEFAULT_PLAN } from '../../src/workers/tasks/executors/simulated/plan.t
 import type { ReportMode } from './messages.ts';
 import { Reports } from './reports.ts';
 
-/** The status messages of each call, until two tasks have reached `desired`. */
+/**
+ * Runs two tasks until they reach `desired`, and returns the status messages that each report call
+ * carried.
+ */
 async function callsOf(
   mode: ReportMode,
   desired: TaskState,
@@ -42,7 +45,7 @@ test('batched reports leave out the states that a task passes quickly', async ()
   assert.deepEqual(await callsOf('batched', TaskState.READY), ['prepared,prepared']);
 });
 
-test('batched reports have a state that lasts', async (t) => {
+test('batched reports include a state in which a task stays for a while', async (t) => {
   t.mock.timers.enable({ apis: ['setTimeout'] });
   const ms = 2 * GATHERING.waitMs;
   const calls = callsOf('batched', TaskState.RUNNING, { ...DEFAULT_PLAN, startMs: [ms, ms] });
@@ -52,11 +55,11 @@ test('batched reports have a state that lasts', async (t) => {
   assert.deepEqual(await calls, ['starting,starting', 'started,started']);
 });
 
-test("an engine sends each task's newest status in a call of its own", async () => {
+test("a simulated Docker Engine sends each task's newest status in a separate call", async () => {
   assert.deepEqual(await callsOf('engine', TaskState.RUNNING), ['accepted', 'started', 'started']);
 });
 
-test('the other modes make a call for each of five states, or one call in all', async () => {
+test('the mode "each" makes one call per state, and "last" one call in total', async () => {
   assert.equal((await callsOf('each', TaskState.RUNNING)).length, 10);
   assert.deepEqual(await callsOf('last', TaskState.RUNNING), ['started,started']);
 });

@@ -30,11 +30,11 @@ export type HeldTask = {
   /** The last state that the manager has acknowledged. */
   state: TaskState;
   desired: TaskState;
-  /** Whether it is in a step that takes time. */
+  /** Whether the task is in a simulated step that takes time, such as starting. */
   isBusy: boolean;
 };
 
-/** Where reports go. */
+/** The session to which statuses are sent. */
 export type ReportSession = {
   readonly id: string;
   /** Sends an `UpdateTaskStatusRequest`; rejects when the session is over. */
@@ -43,22 +43,22 @@ export type ReportSession = {
 
 export type ReporterOptions = {
   readonly mode: ReportMode;
-  /** Of the tasks' start times. */
+  /** The random seed for the tasks' start times. */
   readonly seed: number;
-  /** The manager has acknowledged that this task is in this state. */
+  /** Called when the manager has acknowledged a task's state. */
   readonly onState: (state: TaskState) => void;
-  /** A call was answered. */
+  /** Called when the manager has answered a report call. */
   readonly onCall: () => void;
 };
 
 function reporterOf(mode: ReportMode): Reporter | SingleReporter {
   if (mode === 'engine') return new SingleReporter('newest');
   if (mode === 'each') return new SingleReporter('all');
-  // A call that fails ends the session, which reports why.
+  // Ignore errors here: a failed call ends the session, which reports why.
   return new Reporter(() => undefined);
 }
 
-/** Whether a worker hands its reporter a state that `next` follows. */
+/** Whether this mode reports a task's current state, given the task's next action. */
 function isReported(mode: ReportMode, next: Action | undefined): boolean {
   if (next === undefined || next === 'wait') return true;
   return mode === 'batched' ? !isLocal(next) : mode !== 'last';
@@ -80,7 +80,7 @@ export class Reports {
     return this.#tasks;
   }
 
-  /** A new session gets the status of every task again. */
+  /** Starts reporting on a new session, and resends every task's status. */
   open(session: ReportSession): void {
     this.#reporter.open(async (updates) => {
       await session.report(writeReports(session.id, updates));
@@ -94,12 +94,12 @@ export class Reports {
     for (const { id, status } of this.#tasks.values()) this.#reporter.report(id, status);
   }
 
-  /** The session is over: statuses wait for the next one. */
+  /** Stops reporting. Statuses are kept until the next session. */
   close(): void {
     this.#reporter.close();
   }
 
-  /** A task is wanted in another state. */
+  /** Applies an assignment: adds the task or changes its desired state. */
   want({ id, desired, service, bytes }: TaskAssignment): void {
     const task = this.#tasks.getOrInsertComputed(id, () => ({
       id,
@@ -114,13 +114,13 @@ export class Reports {
     this.#advance(task);
   }
 
-  /** Returns whether the worker had the task. */
+  /** Removes a task, and returns whether the worker had it. */
   remove(id: string): boolean {
     this.#reporter.forget(id);
     return this.#tasks.delete(id);
   }
 
-  /** Lets up to `count` running tasks exit, and returns how many did. */
+  /** Makes up to `count` running tasks exit with an error, and returns how many did. */
   fail(count: number, serviceId?: string): number {
     let failed = 0;
     for (const task of this.#tasks.values()) {

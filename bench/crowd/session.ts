@@ -1,6 +1,6 @@
 /**
- * One session of a simulated worker: the conversations that a stock engine has with its manager, over
- * a connection of its own. The first that ends, ends the session.
+ * One session of a simulated worker, on its own connection, with the streams and calls that a
+ * Docker Engine has with its manager. The session ends when any of its streams ends.
  */
 import { SESSION } from '../../src/main/orchestration/agent/session.ts';
 import type { ManagerTarget } from '../../src/main/cluster/rpc/connection.ts';
@@ -15,7 +15,10 @@ import { durationMs } from '../../src/shared/model/time.ts';
 import { CrowdConnection, type Headers, headersOf } from './connection.ts';
 import { clockMs, type Stream } from './messages.ts';
 
-/** Why everything of a session ends that was closed: made once, since thousands are in a few seconds. */
+/**
+ * The error with which a closed session's calls end. It is created once, since thousands of
+ * sessions close within seconds.
+ */
 const CLOSED = new Error('the session was closed');
 const LATE = new Error('the manager did not answer in time');
 
@@ -32,15 +35,20 @@ const HEADERS = {
 const NO_FIELDS = new Uint8Array();
 
 export type SessionOptions = {
-  /** The same identity, as an object, for each session of a worker. */
+  /**
+   * The manager and the worker's identity, which must be the same object in each of its sessions.
+   */
   readonly target: ManagerTarget;
-  /** Gives the `SessionRequest`, once there is a connection for it: most attempts get none. */
+  /**
+   * Builds the `SessionRequest`. It is called only once connected, because most attempts fail
+   * before that.
+   */
   readonly request: () => Uint8Array;
-  /** An `AssignmentsMessage` has come; the bytes are valid until this returns. */
+  /** Called for each `AssignmentsMessage`. The bytes are valid until it returns. */
   readonly onAssignments: (bytes: Uint8Array) => void;
-  /** A message of this length has come on any stream. */
+  /** Called with the length of each message, on any stream. */
   readonly onReceived: (stream: Stream, bytes: number) => void;
-  /** A heartbeat was answered, after so long. */
+  /** Called with the round-trip time of each heartbeat. */
   readonly onBeat: (ms: number, reconnectWindowMs: number) => void;
 };
 
@@ -50,14 +58,14 @@ export class CrowdSession {
   readonly #reported = Promise.withResolvers<void>();
   readonly #ended = Promise.withResolvers<never>();
   #connection: CrowdConnection | undefined;
-  /** For what is due next: the manager's answer, or the next heartbeat. */
+  /** The timer for the next event: the timeout for the manager's answer, or the next heartbeat. */
   #timer: NodeJS.Timeout | undefined;
   #isOver = false;
   #id = '';
 
   constructor(options: SessionOptions) {
     this.#options = options;
-    this.#registered.promise.catch(() => undefined); // told by `ended` as well
+    this.#registered.promise.catch(() => undefined); // Avoid unhandled rejections; `ended` reports the error too.
     this.#ended.promise.catch(() => undefined);
   }
 
@@ -65,7 +73,7 @@ export class CrowdSession {
     return this.#id;
   }
 
-  /** Registers. @throws when the manager does not answer, or too late. */
+  /** Connects and registers. Rejects if the manager refuses or does not answer in time. */
   open(): Promise<void> {
     this.#timer = setTimeout(() => this.#end(LATE), SESSION.initiationMs);
     this.#connection = new CrowdConnection(
@@ -76,17 +84,20 @@ export class CrowdSession {
     return this.#registered.promise;
   }
 
-  /** Resolves once the worker was told of its tasks. */
+  /** Resolves once the worker has received its first assignments. */
   get reported(): Promise<void> {
     return this.#reported.promise;
   }
 
-  /** Rejects with why the session ended. */
+  /** Rejects with the reason when the session ends. */
   get ended(): Promise<never> {
     return this.#ended.promise;
   }
 
-  /** Goes on after `open`. */
+  /**
+   * Starts the heartbeats and the streams of assignments and log subscriptions. Call it after
+   * `open`.
+   */
   run(): void {
     this.#beat();
     this.follow(
@@ -106,7 +117,7 @@ export class CrowdSession {
     return this.ask(HEADERS.report, bytes);
   }
 
-  /** Makes a call whose answer is of no interest. A refused one ends the session. */
+  /** Makes a unary call and discards its response. If the call fails, the session ends. */
   ask(headers: Headers, request: Uint8Array): Promise<void> {
     const { promise, resolve, reject } = Promise.withResolvers<void>();
     this.#ask(headers, request, () => resolve(), reject);
@@ -121,7 +132,7 @@ export class CrowdSession {
     });
   }
 
-  /** Cuts the connection: the manager is told nothing. */
+  /** Drops the connection without notifying the manager. */
   close(): void {
     this.#end(CLOSED);
   }
@@ -157,7 +168,7 @@ export class CrowdSession {
     });
   }
 
-  /** A call with a stream of answers, whose end is the session's. */
+  /** Opens a server stream. The session ends when the stream does. */
   follow(
     stream: Stream,
     headers: Headers,
@@ -173,7 +184,7 @@ export class CrowdSession {
     });
   }
 
-  /** A call with one answer; without, the session ends. */
+  /** Makes a unary call. If it ends without a response, the session ends. */
   #ask(
     headers: Headers,
     request: Uint8Array,

@@ -1,4 +1,7 @@
-/** Sends one status in each call, with one call in flight and the tasks in turn, as Docker Engine does. */
+/**
+ * Reports task statuses as Docker Engine does: one status per call, one call at a time, and round
+ * robin over the tasks.
+ */
 import type { Send } from '../../src/main/orchestration/agent/reporter.ts';
 import type { TaskStatus } from '../../src/shared/wire/gen/types.ts';
 
@@ -23,7 +26,10 @@ export class SingleReporter {
     this.#queues.delete(taskId);
   }
 
-  /** Drops what is unsent, because a new session gets every task's status again. */
+  /**
+   * Starts reporting on a new session. Unsent statuses are dropped, because the caller resends
+   * every task's status.
+   */
   open(send: Send): void {
     this.#queues.clear();
     this.#send = send;
@@ -44,7 +50,7 @@ export class SingleReporter {
         await send([{ taskId, status }]);
       }
     } catch {
-      // The session has ended with this call, and reports why.
+      // The failed call has ended the session, which reports why.
     }
     if (this.#sending === send) this.#sending = undefined;
   }

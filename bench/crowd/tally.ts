@@ -1,4 +1,4 @@
-/** What the workers of one process have seen since the last reset. */
+/** Counters of the events of one process's simulated workers since the last reset. */
 import type { Counts } from './messages.ts';
 
 const NOTHING = { assigned: 0, running: 0, ended: 0, removed: 0, calls: 0, tried: 0, opened: 0 };
@@ -60,14 +60,14 @@ export class Tally {
     this.#changed = true;
   }
 
-  /** `count` tasks are no longer held, `removed` of them because the manager said so. */
+  /** Records that the workers dropped `count` tasks, `removed` of them at the manager's request. */
   dropped(count: number, removed: number): void {
     this.#held -= count;
     this.#counts.removed += removed;
     this.#changed = true;
   }
 
-  /** The counts, if they are not as they were told last. */
+  /** Returns the counters if they have changed since the last call; otherwise undefined. */
   news(): Counts | undefined {
     if (!this.#changed) return undefined;
     this.#changed = false;

@@ -1,4 +1,7 @@
-/** Keeps one worker's network feed, and decodes it with a real node's code when the timed work is over. */
+/**
+ * Stores one worker's network feed, and decodes it with a real node's code after the timed work, to
+ * check its content.
+ */
 import { WakeFlag } from '../../src/main/base/kit/wake-flag.ts';
 import { silentLog } from '../../src/main/log.ts';
 import { NetworkStream } from '../../src/main/network/mesh/network-stream.ts';

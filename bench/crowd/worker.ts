@@ -1,7 +1,6 @@
 /**
- * One simulated worker, as light as it can be: a real identity, sessions one after the other, and tasks
- * that are nothing but their state. What it costs is what it takes from the manager that is measured
- * beside it.
+ * One minimal simulated worker: a real identity, one session at a time, and tasks that are only a
+ * state. It must be cheap, because it shares its CPUs with the manager that is being measured.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Backoff } from '../../src/main/orchestration/agent/core/backoff.ts';
@@ -29,45 +28,51 @@ import type { Tally } from './tally.ts';
 import { readAssignments, type TaskAssignment } from './wire.ts';
 
 export type WorkerOptions = {
-  /** Each as `host:port`. Every attempt at a session goes to the next one. */
+  /** The managers, as `host:port`. Each session attempt goes to the next one. */
   readonly managers: readonly string[];
   readonly credentials: Credentials;
-  /** Unique in the crowd, from 0. */
+  /** The worker's index among all simulated workers, from 0. */
   readonly number: number;
   readonly like: WorkerKind;
   readonly report: ReportMode;
-  /** Whether it opens another session when one ends. */
+  /** How it reconnects when its session ends; `false` if it does not. */
   readonly returns: ReturnMode;
   readonly tally: Tally;
   /**
-   * The line of all workers of this process for beginning a session. An engine has a processor of its
-   * own: what one of thousands has to answer must not wait until others have begun, or all give up on
-   * each other's account, and the next attempts come on top.
+   * The queue in which all workers of this process wait to begin a session. Real engines each have
+   * their own CPU. Without the queue, thousands of attempts would delay each other's replies until
+   * all timed out, and their retries would add to the load.
    */
   readonly pace: Pace;
-  /** The session of a worker that does not return has ended, which it never should by itself. */
+  /**
+   * Called if the session of a worker that does not reconnect ends, which is a failure of the
+   * benchmark.
+   */
   readonly onError: (error: unknown) => void;
 };
 
-/** A busy manager may turn away a worker's first session too. */
+/** How often a worker tries to open its first session, which a busy manager may reject. */
 const FIRST_ATTEMPTS_MAX = 5;
 
-/** What Docker Engine 20.10 offers. Skein's agent also has a post-quantum key, which costs both sides more. */
+/**
+ * The TLS key exchange groups of Docker Engine 20.10. Skein's agent also offers a post-quantum one,
+ * which costs both sides more.
+ */
 const ENGINE_KEY_GROUPS = 'X25519:P-256:P-384:P-521';
 
-/** The same for all workers of this process, which have one issuer. */
+/** Shared by all workers of this process, since their certificates have the same issuer. */
 let tlsInfo: NodeDescription['tlsInfo'];
 
 export class CrowdWorker {
   traffic: Traffic = { bytes: {}, lastAtMs: 0 };
   readonly #options: WorkerOptions;
-  /** Only of a Skein-like worker, as are the link and the feeds. */
+  /** Set only for a Skein-like worker, as are `#link` and `#feeds`. */
   readonly #identity: NodeIdentity | undefined;
   readonly #description: NodeDescription;
   readonly #reports: Reports;
   readonly #stop = new AbortController();
   readonly #backoff = new Backoff();
-  /** Tasks that wait for the other nodes before they stop. */
+  /** Tasks that stop only once the other nodes have removed them from their virtual IPs. */
   readonly #draining = new WeakSet<HeldTask>();
   #link: ManagerLinks | undefined;
   #feeds: Feeds | undefined;
@@ -94,7 +99,7 @@ export class CrowdWorker {
     });
   }
 
-  /** Resolves once the worker is registered and told of its tasks. */
+  /** Resolves once the worker is registered and has received its first assignments. */
   static async start(options: WorkerOptions): Promise<CrowdWorker> {
     const worker = new CrowdWorker(options);
     for (let attempt = 1; ; attempt += 1) {
@@ -128,12 +133,12 @@ export class CrowdWorker {
     };
   }
 
-  /** So many running tasks exit with an error; returns how many there were to. */
+  /** Makes up to `count` running tasks exit with an error, and returns how many did. */
   fail(count: number, serviceId?: string): number {
     return this.#reports.fail(count, serviceId);
   }
 
-  /** Cuts the connection: the manager hears nothing more, and is told nothing. */
+  /** Drops the connection without notifying the manager, and does not reconnect. */
   stop(): void {
     this.#stop.abort();
     this.#link?.stop();
@@ -148,7 +153,7 @@ export class CrowdWorker {
     return SessionRequest.encode({ description: this.#description, sessionId });
   }
 
-  /** Opens a session; the promise within tells why it ended. */
+  /** Opens a session. The returned `ended` rejects with the reason when the session ends. */
   async #open(): Promise<{ readonly ended: Promise<never> }> {
     const { managers, credentials, tally, pace, returns, like, number } = this.#options;
     const address = managers[(number + this.#attempts) % managers.length]!;
@@ -190,7 +195,7 @@ export class CrowdWorker {
     }
   }
 
-  /** Waits for the end of the session, and opens others as often as it takes. */
+  /** Waits for the session to end, and then reconnects with backoff until the worker is stopped. */
   async #follow(first: { readonly ended: Promise<never> }): Promise<void> {
     const { managers, returns, onError } = this.#options;
     const { signal } = this.#stop;
@@ -226,7 +231,10 @@ export class CrowdWorker {
     }
   }
 
-  /** A Skein worker takes a task out of its virtual IPs before it stops it for an update. */
+  /**
+   * Applies an assignment. A Skein worker first removes a running task from the virtual IPs, and
+   * then stops it.
+   */
   #want(change: TaskAssignment): void {
     const task = this.#reports.tasks.get(change.id);
     const feeds = this.#feeds;

@@ -6,7 +6,7 @@ import { SkeinManager } from '../support/skein-manager.ts';
 import { TIMEOUT_MS } from '../tasks/measure.ts';
 import type { Side } from '../tasks/sides.ts';
 
-/** Each application also has a network, a volume and a route. */
+/** The size of one application. Each also has a network, a volume and a route. */
 const APPLICATION = { services: 5, tasks: 7 } as const;
 
 export const tasksOf = (services: number): number =>
@@ -32,7 +32,7 @@ function servicesOf(stack: string, app: string): Record<string, object> {
       depends_on: after('api'),
       deploy: { replicas: 2 },
       expose: [8000],
-      // The cluster's own CA issues the certificate of such a name.
+      // The cluster's own CA issues the certificate for a `.localhost` name.
       'x-skein': { routes: [`${app}.${stack}.localhost`] },
     },
   };
@@ -58,7 +58,7 @@ export async function deployStack(
   const cwd = dirname(manager.socket);
   writeFileSync(join(cwd, 'compose.yaml'), composeFile(name, services));
   const wanted = crowd.counts.running + tasksOf(services);
-  // Simulated workers do not answer the route checks of a deploy that waits.
+  // Detach, because simulated workers do not answer the route checks of a deploy that waits.
   await manager.command('stack', 'deploy', '--detach', '--resolve-image=never', name);
   await crowd.until(`the tasks of ${name} start`, TIMEOUT_MS, ({ running }) => running >= wanted);
 }

@@ -1,4 +1,4 @@
-/** The proxies that are compared, each a process of its own in front of the same task. */
+/** Starts the proxies that are compared, each as a separate process in front of the same task. */
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
@@ -16,17 +16,17 @@ import { requireProgram } from '../support/programs.ts';
 
 export type Proxy = Omit<Site, 'port'> & {
   readonly name: string;
-  /** One for each node that takes requests. */
+  /** The HTTPS port of each node that takes requests. */
   readonly ports: readonly number[];
   readonly processes: readonly ProcessStat[];
 };
 
 export type Proxies = {
-  /** A worker that has the task. */
+  /** A Skein worker that runs the task itself. */
   readonly oneNode: Proxy;
-  /** A manager that reaches the task through that worker. */
+  /** A Skein manager that forwards to the task on that worker. */
   readonly twoNodes: Proxy;
-  /** Those two and another worker. Each takes requests, and has a replica of a second service. */
+  /** The manager and two workers. Each takes requests, and runs a replica of a second service. */
   readonly threeNodes: Proxy;
   readonly rivals: readonly Proxy[];
   /** How many measured requests Skein's request log has. */
@@ -43,7 +43,7 @@ const TASK = `
 
 type Rival = { readonly directory: string; readonly port: number; readonly task: string };
 
-/** Writes the certificate that the rivals show, and resolves with its root CA. */
+/** Writes the certificate for Caddy and Traefik, and resolves with its root CA. */
 export async function writeCertificate(directory: string): Promise<string> {
   const { certificatePem, keyPem, rootPem } = await (await testCluster()).member(HOST, Role.WORKER);
   writeFileSync(join(directory, 'cert.pem'), certificatePem);
@@ -121,7 +121,7 @@ const listen = (port: number): string[] => [
 
 const statsOf = (...nodes: readonly Daemon[]) => nodes.map(({ pid }) => new ProcessStat(pid));
 
-/** Skein's proxies are whole nodes. */
+/** Starts a three-node Skein cluster, since Skein's proxy runs only as part of a whole node. */
 async function startSkein(undo: Undo) {
   const [near, far, third] = [await freePort(), await freePort(), await freePort()];
   const cluster = await Cluster.start({

@@ -7,19 +7,21 @@ import { Lab } from '../../test/support/lab.ts';
 
 export const LARGE_ROWS = { large: 'classic', 'large-containerd': 'containerd' } as const;
 
-/** The first two deploys of a machine cost more than later ones, and are reported apart. */
+/** The first two deploys on a host are slower than later ones, and are reported separately. */
 export const EARLY_DEPLOYS = ['first deploy', 'second deploy'] as const;
 
 type Plan = { readonly store: keyof typeof ENGINES; readonly mib: number; readonly rounds: number };
 
-/** Copies of Node, which compress as programs do. */
+/** Fills a file with copies of the Node binary, so that it compresses like a real program. */
 function fill(path: string, bytes: number): void {
   const program = readFileSync(process.execPath);
   for (let left = bytes; left > 0; left -= program.length)
     appendFileSync(path, program.subarray(0, left));
 }
 
-/** Seconds by side: the early deploys, and then the rounds. */
+/**
+ * Returns each side's deploy times in seconds: those of `EARLY_DEPLOYS`, and then one per round.
+ */
 export async function measureLargeImage(
   commands: ReadonlyMap<string, readonly string[]>,
   { store, mib, rounds }: Plan,

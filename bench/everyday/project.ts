@@ -1,11 +1,11 @@
 /** The files of a small team's project: a web service with a route, a worker, a migration and Postgres. */
 export const SITE = 'shop.test';
-/** What `docker build` names the image for Compose. */
+/** The tag of the image that `docker build` builds for Compose. */
 export const COMPOSE_IMAGE = 'shop';
 
 export type Shape = {
   readonly replicas: number;
-  /** Of the web service's health check. Docker's default is 30 s. */
+  /** The interval of the web service's health check. Docker's default is 30 s. */
   readonly interval?: string;
 };
 
@@ -78,7 +78,10 @@ export function forCompose(shape: Shape): object {
   };
 }
 
-/** By path. The web service answers with `version`, which is one line of its code. */
+/**
+ * The project's files by path. The web service responds with `version`, which is one line of its
+ * code.
+ */
 export const projectFiles = (compose: object, version: string): Record<string, string> => ({
   'compose.yaml': JSON.stringify({ name: 'shop', volumes: { data: {} }, ...compose }),
   Dockerfile: DOCKERFILE,

@@ -10,12 +10,12 @@ import { COMPOSE_IMAGE, forCompose, forSkein, projectFiles, type Shape } from '.
 
 const IMAGES = ['node', 'postgres'];
 
-/** On the server itself, or on the laptop. */
+/** Where the deploy command runs: on the server itself (`local`), or on the laptop (`far`). */
 export type Place = 'local' | 'far';
 
 export type Tool = {
   readonly name: string;
-  /** The words that run Skein. Without them, the tool is Compose. */
+  /** The command line that runs Skein. Undefined if the tool is Compose. */
   readonly skein?: readonly string[];
 };
 
@@ -39,7 +39,10 @@ export class Side {
     this.#hosts = { local: server, far: laptop };
   }
 
-  /** What the code answers since the last edit. It names the side, so that no side finds another's build in the cache. */
+  /**
+   * The response of the most recently edited code. It includes the side's name, so that sides
+   * cannot share a cached build.
+   */
   get version(): string {
     return `${this.name}-${this.#edits}`;
   }
@@ -52,7 +55,7 @@ export class Side {
     await this.#run('far', `./skein cluster init ${SETUP.join(' ')} ssh://root@${this.address}`);
   }
 
-  /** Writes the project, with one line that is new. */
+  /** Writes the project's files, with one changed line. */
   async edit(place: Place, shape: Shape): Promise<void> {
     this.#edits += 1;
     const compose = this.#skein === undefined ? forCompose(shape) : forSkein(shape);
@@ -67,7 +70,7 @@ export class Side {
     return this.#run(place, `cd shop\n${script}`);
   }
 
-  /** Each side has its own contexts and cache. */
+  /** Runs a script in this side's directory, with its own configuration and cache directories. */
   #run(place: Place, script: string): Promise<string> {
     const own = 'cd "sides/$1"; export XDG_CONFIG_HOME="$PWD/config" XDG_CACHE_HOME="$PWD/cache"';
     return this.#hosts[place].sh(`exec 2>&1 </dev/null; ${own}\n${script}`, this.name);

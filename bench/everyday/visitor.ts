@@ -21,7 +21,7 @@ export function visit(address: string): Promise<string | undefined> {
 }
 
 export type Visited = {
-  /** Until the first answer with the expected version. Undefined if there was none. */
+  /** Seconds until the first response with the expected version. Undefined if there was none. */
   readonly servesSeconds: number | undefined;
   readonly endsSeconds: number;
   readonly failed: number;

@@ -1,6 +1,6 @@
 /**
- * Simulated controllers without threads, for many workers in one process: tasks go through the states
- * of a container at once or after a delay, and end when they are told to.
+ * Simulated task controllers without threads, for many workers in one process. Tasks go through a
+ * container's states at once, and stop when they are told to.
  */
 import { timestampOf } from '../../src/shared/model/time.ts';
 import { Task } from '../../src/shared/wire/gen/objects.ts';
@@ -9,7 +9,7 @@ import type { AgentControllers } from '../../src/main/orchestration/agent/agent.
 import { TaskLogs } from '../../src/main/orchestration/agent/task-logs.ts';
 import type { StatusUpdate, StoredTask } from '../../src/main/orchestration/agent/tasks.ts';
 
-/** The five reports of a stock engine on the way up. */
+/** The five states that Docker Engine reports while it starts a task. */
 const STEPS = [
   [TaskState.ACCEPTED, 'accepted'],
   [TaskState.PREPARING, 'preparing'],
@@ -24,7 +24,9 @@ export type SimulatedOptions = {
   readonly hostname: string;
   readonly onStatuses: (updates: readonly StatusUpdate[]) => void;
   readonly onRemoved: (ids: readonly string[]) => void;
-  /** `last`: only the state that a task reaches; `each`: every one on the way. */
+  /**
+   * `last` reports only the state that a task reaches; `each` also reports the intermediate ones.
+   */
   readonly report: 'last' | 'each';
 };
 
@@ -46,7 +48,7 @@ export class SimulatedControllers implements AgentControllers {
     else for (const update of updates) this.#options.onStatuses([update]);
   }
 
-  /** The statuses that bring a task from where it is to where it is wanted. */
+  /** The status updates that take a task from its current state to its desired state. */
   #steps({ id, bytes }: StoredTask): StatusUpdate[] {
     const { desiredState, status } = Task.decode(bytes);
     const from = this.#states.get(id) ?? status.state;

@@ -18,7 +18,7 @@ const { values } = parseArgs({
 const { address = '', token = '', prefix } = values;
 const report = values.report === 'each' ? 'each' : 'last';
 
-/** Joins at the same time: more would only queue for the manager's handshakes. */
+/** How many workers join concurrently. More would only queue for the manager's TLS handshakes. */
 const JOINS_AT_ONCE = 10;
 
 const workers: FleetWorker[] = [];

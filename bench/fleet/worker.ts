@@ -28,7 +28,7 @@ class MemoryKeys implements KeyStore {
 
 export type FleetWorker = {
   readonly nodeId: string;
-  /** Tasks that this worker holds now. */
+  /** How many tasks this worker currently has. */
   tasks(): number;
   stop(): Promise<void>;
 };

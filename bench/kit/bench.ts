@@ -1,41 +1,47 @@
 /**
- * What a benchmark is to the suite: a file in `bench/` that exports `bench`, listed in
- * `bench/kit/list.ts`. It checks its results before it times them, and hands what it measured to the
- * session, which prints it and writes it as JSON lines.
+ * The types of the benchmark suite. A benchmark is a file in `bench/` that exports `bench`, and is
+ * listed in `bench/kit/list.ts`. It verifies its results before it times them, and passes its
+ * measurements to the session, which prints them and writes them as JSON lines.
  */
 
-/** How much is to be done: a second or so, for a check that nothing rots; a minute; everything. */
+/**
+ * The size of a run: about a second, only to check that the benchmark works; about a minute; or all
+ * sizes.
+ */
 export type Size = 'tiny' | 'short' | 'full';
 
-/** The bound that a figure is meant to keep. */
+/** A performance goal: a lower or upper bound on a figure. */
 export type Goal = { readonly atLeast: number } | { readonly atMost: number };
 
-/** A goal, and the figures that are held against it. */
+/** A goal, and a selector for the figures that are compared with it. */
 export type GoalRow = {
-  /** The work that the goal is about. */
+  /** A description of the measured work, for the table of goals. */
   readonly work: string;
   readonly goal: Goal;
-  /** Figures of this benchmark ... */
+  /** The name of the benchmark that produces the figures. */
   readonly bench: string;
-  /** ... of scenarios like this one, ... */
+  /** A pattern that the figures' scenario must match. */
   readonly scenario: RegExp;
   readonly side?: string;
   readonly metric: string;
   readonly unit: string;
-  /** Another metric of the same scenario, which has to be there and is added. */
+  /** A second metric of the same scenario, which must exist and is added to the first. */
   readonly plus?: string;
-  /** The worst of them, or how many times the least of them the greatest is. The worst unless given. */
+  /**
+   * What is compared with the goal: the worst figure (default), or the ratio of the greatest to the
+   * least (`spread`).
+   */
   readonly judge?: 'worst' | 'spread';
-  /** Figures that are needed at least; 1 unless given. */
+  /** The minimum number of matching figures for the goal to count as measured. Default: 1. */
   readonly figures?: number;
-  /** Arguments of `npm run bench --`. */
+  /** The arguments of `npm run bench --` that measure this goal. */
   readonly command: string;
 };
 
 /** What identifies a figure, and how to read it. */
 export type Label = {
   readonly scenario: string;
-  /** Who was measured. */
+  /** The implementation or variant that was measured, such as `skein` or `docker`. */
   readonly side: string;
   /** What was measured, such as `wall` or `cpu`. */
   readonly metric: string;
@@ -44,15 +50,15 @@ export type Label = {
   readonly goal?: Goal | undefined;
 };
 
-/** One round: does what is timed. @returns how many things it did, checked */
+/** Runs one timed round, and verifies its result. @returns how many operations it did */
 export type Round = () => number | Promise<number>;
 
-/** One of the ways that are compared. */
+/** One of the implementations or variants that are compared. */
 export type Side = {
   readonly name: string;
-  /** Makes a round ready, untimed. */
+  /** Sets up a round. This is not timed. */
   readonly prepare: () => Round | Promise<Round>;
-  /** Bound on things a second of processor time. */
+  /** The goal for operations per second of CPU time. */
   readonly goal?: Goal | undefined;
 };
 
@@ -60,9 +66,11 @@ export type Comparison = {
   readonly scenario: string;
   /** What is counted, in the plural, such as `decisions`. */
   readonly things: string;
-  /** Rounds that count; one more is run before. */
+  /** The number of measured rounds, which follow one warm-up round. */
   readonly rounds: number;
-  /** Whether the processor time of this thread says something; false where others do the work. */
+  /**
+   * Whether this thread's CPU time is meaningful; false if other threads or processes do the work.
+   */
   readonly countsCpu?: boolean;
 };
 
@@ -72,19 +80,19 @@ export type Session = {
   readonly args: readonly string[];
   /** One of three values, by the size of the run. */
   readonly pick: <T>(bySize: { readonly tiny: T; readonly short: T; readonly full: T }) => T;
-  /** Runs all sides in turn, round by round, and records how many things a second each did. */
+  /** Runs each side once per round, and records its operations per second. */
   readonly compare: (comparison: Comparison, sides: readonly Side[]) => Promise<void>;
   /** Records values that the benchmark measured itself. */
   readonly record: (label: Label, samples: readonly number[]) => void;
-  /** Prints a line for who watches. */
+  /** Prints a line of progress or information. */
   readonly note: (text: string) => void;
 };
 
 export type Bench = {
   readonly about: string;
-  /** The help for its own flags. */
+  /** The help text for the benchmark's own flags. */
   readonly usage?: string;
-  /** Variables of the environment that the benchmark's process is started with, beside its own. */
+  /** Additional environment variables for the benchmark's process. */
   readonly environment?: Readonly<Record<string, string>>;
   /** Too long for a run of all benchmarks: it runs only when it is named. */
   readonly onRequest?: boolean;

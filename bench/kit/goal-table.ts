@@ -1,4 +1,4 @@
-/** The table of all goals: what was measured of each, and whether that keeps it. */
+/** Builds the table of all goals, with each one's measurement and whether it is met. */
 import type { GoalRow } from './bench.ts';
 import { goalText, isKept, type FigureLine } from './lines.ts';
 import { inUnit, short } from './stats.ts';
@@ -6,11 +6,11 @@ import { inUnit, short } from './stats.ts';
 export type Judged = {
   readonly row: GoalRow;
   readonly result: 'met' | 'missed' | 'not measured';
-  /** The figure that counts, in words. */
+  /** The decisive figure, formatted for the table. */
   readonly measured: string;
 };
 
-/** Holds a row against those of the figures that it is about. */
+/** Compares a goal with the figures that it selects. */
 export function judge(row: GoalRow, figures: readonly FigureLine[]): Judged {
   const about = valuesOf(row, figures);
   if (about.length < (row.figures ?? 1)) return { row, result: 'not measured', measured: '' };
@@ -49,7 +49,7 @@ function judged(row: GoalRow, value: number, measured: string): Judged {
   return { row, result: isKept(row.goal, value) ? 'met' : 'missed', measured };
 }
 
-/** As Markdown. */
+/** Formats the judged goals as the lines of a Markdown table. */
 export function goalTable(all: readonly Judged[]): string[] {
   const rows = all.map(({ row, result, measured }) => [
     row.work,

@@ -1,4 +1,4 @@
-/** What the suite's figures are held against: a row for each goal, and the command that measures it. */
+/** The suite's performance goals: a row for each, with the command that measures it. */
 import { PEER_TARGETS } from '../peers/targets.ts';
 import { VOLUME_TARGETS } from '../volumes/targets.ts';
 import type { Goal, GoalRow, Label } from './bench.ts';
@@ -285,7 +285,7 @@ function problems(): GoalRow[] {
   return [{ work, ...from, goal: { atMost: 20 }, figures: 4, command: 'problems' }];
 }
 
-/** By scenario, relative to Caddy. */
+/** The HTTPS proxy's goals by scenario, as a ratio to Caddy's work per CPU-second. */
 export const EDGE_GOALS: Readonly<Record<string, Goal>> = {
   'HTTP/1.1': { atLeast: 0.8 },
   'HTTP/2': { atLeast: 1.2 },
@@ -353,7 +353,7 @@ export const GOALS: readonly GoalRow[] = [
   ...VOLUME_TARGETS,
 ];
 
-/** The goal that a single figure is held against, if there is one. */
+/** Returns the goal that applies to a single figure, if there is one. */
 export const goalOf = ({ scenario, side, metric, unit }: Omit<Label, 'goal'>): Goal | undefined =>
   GOALS.find(
     (row) =>

@@ -1,4 +1,7 @@
-/** Lines on logarithmic axes as SVG. It has no background, and its colours suit a light and a dark one. */
+/**
+ * Draws a line chart with logarithmic axes as SVG. It is transparent, and its colours suit both
+ * light and dark backgrounds.
+ */
 
 export type Line = {
   readonly label: string;
@@ -28,7 +31,7 @@ function scale(values: readonly number[], from: number, to: number): (value: num
     Math.round(from + ((to - from) * Math.log(value / least)) / (Math.log(most / least) || 1));
 }
 
-/** 1, 2, 5, 10 and so on, from just below the least value to just above the greatest. */
+/** Returns axis ticks from the series 1, 2, 5, 10 and so on that enclose all the values. */
 function ticksAround(values: readonly number[]): readonly number[] {
   const all = Array.from({ length: 30 }, (_, i) => [1, 2, 5][i % 3]! * 10 ** Math.floor(i / 3));
   const first = all.findLastIndex((tick) => tick <= Math.min(...values));

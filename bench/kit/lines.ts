@@ -11,7 +11,7 @@ export type RunLine = {
   readonly node: string;
   readonly cpu: string;
   readonly cores: number;
-  /** What was measured, as git names it; null outside a checkout. */
+  /** The Git commit that was measured; null outside a checkout. */
   readonly commit: string | null;
 };
 
@@ -22,11 +22,11 @@ export type FigureLine = Label & {
   readonly median: number;
   readonly min: number;
   readonly max: number;
-  /** Cores that other processes used meanwhile; null if unknown. */
+  /** The CPU, in cores, that other processes used during the measurement; null if unknown. */
   readonly othersCores: number | null;
 };
 
-/** How one benchmark of a run of all ended. */
+/** How one benchmark ended, in a run of all benchmarks. */
 export type EndLine = {
   readonly t: 'end';
   readonly bench: string;
@@ -54,7 +54,7 @@ export function figure(
   };
 }
 
-/** Whether a figure's median keeps its goal; undefined without one. */
+/** Whether a figure's median meets its goal; undefined if it has none. */
 export function keeps({ goal, median: value }: FigureLine): boolean | undefined {
   return goal === undefined ? undefined : isKept(goal, value);
 }
@@ -67,7 +67,9 @@ export function goalText(goal: Goal, text: (value: number) => string): string {
   return 'atLeast' in goal ? `≥ ${text(goal.atLeast)}` : `≤ ${text(goal.atMost)}`;
 }
 
-/** Reads what runs have written. @throws Error that names file and line of what is no such line */
+/**
+ * Reads a results file. @throws Error with the file and line of a record that no benchmark wrote
+ */
 export function readLines(file: string): Line[] {
   const texts = readFileSync(file, 'utf8').split('\n');
   return texts.flatMap((text, index) => {

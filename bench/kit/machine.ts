@@ -1,12 +1,12 @@
 /**
- * What else the machine does while something is measured: processor time of all processes, from
- * /proc/stat, less our own. Without that file (not Linux) nothing is known of the others.
+ * Measures the background load during a benchmark: the CPU time of all processes, from /proc/stat,
+ * minus our own. Without that file (not on Linux), it is unknown.
  */
 import { spawnSync } from 'node:child_process';
 import { availableParallelism, cpus } from 'node:os';
 import { readFileSync } from 'node:fs';
 
-/** The clock of /proc/stat. */
+/** The unit of the CPU times in /proc/stat. */
 const TICK_MS = 10;
 
 export type Watch = {
@@ -14,7 +14,7 @@ export type Watch = {
   readonly othersCores: () => number;
 };
 
-/** Windows shorter than this say nothing: the kernel's clock is too coarse. */
+/** Shorter intervals give no result, because the kernel's CPU accounting is too coarse. */
 const WINDOW_MIN_MS = 50;
 
 export function watchMachine(): Watch {
@@ -32,7 +32,7 @@ export function watchMachine(): Watch {
   };
 }
 
-/** Processor time that the whole machine spent since it started, stolen time included. */
+/** The CPU time that the whole host has used since it booted, including steal time. */
 function busyMs(): number {
   let text: string;
   try {
@@ -47,13 +47,16 @@ function busyMs(): number {
   return (user + nice + system + irq + softirq + steal) * TICK_MS;
 }
 
-/** What a reader of figures should know of the machine. */
+/** Describes the host for a report: the Node version, the CPU model and the number of cores. */
 export function machine(): { readonly node: string; readonly cpu: string; readonly cores: number } {
   const cpu = cpus()[0]?.model.trim() ?? 'unknown';
   return { node: process.version, cpu, cores: availableParallelism() };
 }
 
-/** The commit of this checkout, with `-dirty` when something is not committed; null outside one. */
+/**
+ * The commit of this checkout, with `-dirty` if there are uncommitted changes; null outside a
+ * checkout.
+ */
 export function commit(): string | null {
   const cwd = import.meta.dirname;
   const args = ['describe', '--always', '--dirty', '--exclude=*'];

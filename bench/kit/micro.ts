@@ -1,14 +1,14 @@
-/** Calls that take microseconds, timed one by one with tinybench. */
+/** Microbenchmarks: times individual calls that take microseconds, with tinybench. */
 import { Bench } from 'tinybench';
 import type { Session } from './bench.ts';
 
 const FIGURES = ['p50', 'mean', 'p99'] as const;
 
 /**
- * Times every call over and over, in turn, round by round; records how long one took. The median of
- * the calls is that of an undisturbed one; their mean holds what the collector takes too.
+ * Times each function repeatedly in every round, and records the duration of one call. The median
+ * shows an undisturbed call; the mean also includes garbage collection.
  *
- * @param calls by name; each must have been checked before
+ * @param calls the functions by name; the caller must have verified their results
  */
 export async function micro(
   session: Session,

@@ -1,4 +1,7 @@
-/** Bars as SVG: a row for each figure, its median as a bar, least and most as a whisker. */
+/**
+ * Draws a bar chart as SVG: one bar per figure for its median, with a whisker from minimum to
+ * maximum.
+ */
 import { short } from './stats.ts';
 
 export type Bar = {

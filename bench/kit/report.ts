@@ -1,4 +1,7 @@
-/** One Markdown page of what runs wrote: all goals first, then a table and plots for each benchmark. */
+/**
+ * Builds a Markdown report from benchmark results: all goals first, then a table and plots for each
+ * benchmark.
+ */
 import { GOALS } from './goals.ts';
 import { goalTable, judge } from './goal-table.ts';
 import {
@@ -12,7 +15,7 @@ import {
 import { barPlot } from './plot.ts';
 import { quantile, inUnit, short } from './stats.ts';
 
-/** Files by name: `report.md`, and the plots that it shows. */
+/** Returns the report's files by name: `report.md`, and the plots that it shows. */
 export function report(lines: readonly Line[]): Map<string, string> {
   const files = new Map<string, string>();
   const runs = lines.filter((line) => line.t === 'run');
@@ -37,7 +40,7 @@ export function report(lines: readonly Line[]): Map<string, string> {
   return files;
 }
 
-/** Of figures with the same name the last one, where the first one stood. */
+/** Keeps only the last of each repeated figure, at the position of the first. */
 function latest(figures: readonly FigureLine[]): FigureLine[] {
   const byName = new Map<string, FigureLine>();
   for (const line of figures) {
@@ -47,7 +50,7 @@ function latest(figures: readonly FigureLine[]): FigureLine[] {
   return [...byName.values()];
 }
 
-/** On what, when, and beside how much other work all was measured. */
+/** The report's header: the machine, the date, the commit and the background load. */
 function circumstances(runs: readonly RunLine[], figures: readonly FigureLine[]): string[] {
   const all = (of: (run: RunLine) => string): string => [...new Set(runs.map(of))].join(', ');
   const others = figures.flatMap(({ othersCores }) => othersCores ?? []);
@@ -63,7 +66,7 @@ function circumstances(runs: readonly RunLine[], figures: readonly FigureLine[])
   ];
 }
 
-/** Whether the benchmark was last run only to see that it runs: its times count for nothing. */
+/** Whether the benchmark's last run had the size `tiny`, whose times are meaningless. */
 function isTiny(runs: readonly RunLine[], bench: string): boolean {
   return runs.findLast((run) => run.bench === bench)?.size === 'tiny';
 }

@@ -1,4 +1,7 @@
-/** The session of one benchmark: runs its sides in turn, prints what came out and writes it down. */
+/**
+ * Implements a benchmark's `Session`: runs the compared sides, prints the results and writes them
+ * as JSON lines.
+ */
 import { appendFileSync } from 'node:fs';
 import type { Comparison, Goal, Label, Session, Side, Size } from './bench.ts';
 import { figure, goalText, keeps, type Line } from './lines.ts';
@@ -14,10 +17,13 @@ export type SessionOptions = {
   readonly printsFigures: boolean;
 };
 
-/** The kernel counts a thread's time in steps of some milliseconds: less than this says nothing. */
+/**
+ * Shorter CPU times are discarded, because the kernel counts a thread's time in steps of several
+ * milliseconds.
+ */
 const CPU_MIN_MS = 20;
 
-/** Things a second, round by round. */
+/** Operations per second in each round, by wall time, thread CPU time and process CPU time. */
 type Rates = { readonly wall: number[]; readonly cpu: number[]; readonly process: number[] };
 
 function note(text: string): void {
@@ -101,9 +107,9 @@ async function runAll({ rounds }: Comparison, sides: readonly Side[]): Promise<R
 type Timed = {
   readonly things: number;
   readonly wallMs: number;
-  /** Of this thread. */
+  /** The CPU time of this thread. */
   readonly cpuMs: number;
-  /** Of all threads: the collector's and the compiler's too. */
+  /** The CPU time of all threads, including the garbage collector's and the JIT compiler's. */
   readonly processMs: number;
 };
 

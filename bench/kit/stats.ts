@@ -1,4 +1,4 @@
-/** Figures of a few samples. */
+/** Statistics and number formatting for small sets of samples. */
 
 export const sum = (values: Iterable<number>): number =>
   Iterator.from(values).reduce((all, value) => all + value, 0);
@@ -26,7 +26,7 @@ export function ratios(over: readonly number[], under: readonly number[]): numbe
   return over.map((value, round) => value / (under[round] ?? Number.NaN));
 }
 
-/** Three figures that matter, in as few characters as they need: `12.3M`, `850k`, `0.042`. */
+/** Formats a number compactly with three significant digits: `12.3M`, `850k`, `0.042`. */
 export function short(value: number): string {
   if (!Number.isFinite(value)) return '-';
   const steps = [
@@ -40,7 +40,7 @@ export function short(value: number): string {
   return figures(value);
 }
 
-/** As `short`, but a unit that has a prefix gets no second one: `1,250` ms. */
+/** Like `short`, but writes the number out if the unit already has a prefix: `1,250` ms. */
 export function inUnit(value: number, unit: string): string {
   const isWrittenOut = /^(?:[mun]s|[kKMG]i?B)\b/.test(unit) && Math.abs(value) >= 1000;
   return isWrittenOut ? Math.round(value).toLocaleString('en') : short(value);

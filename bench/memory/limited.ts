@@ -17,7 +17,7 @@ import { MemoryCgroup } from '../../test/support/memory-cgroup.ts';
 const LIMIT_BYTES = 256_000_000;
 const SAMPLE_MS = 100;
 
-/** Returns a script that runs a copy of the file in the cgroup. */
+/** Returns a script that runs a copy of the binary in the cgroup. */
 function confine(file: string, cgroup: MemoryCgroup, directory: string): string {
   const [copy, script] = [join(directory, 'limited'), join(directory, 'limited.sh')];
   copyFileSync(file, copy);

@@ -100,7 +100,9 @@ const mesh = new Mesh(
   },
 );
 
-/** As `MeshThread.networks`. */
+/**
+ * Applies network changes as `MeshThread.networks` does, and records the main thread's CPU time.
+ */
 function receive(changes: NetworkChanges): void {
   const beforeMs = cpuMs();
   tables.mergeNetworks(changes);
@@ -145,7 +147,7 @@ async function join(): Promise<void> {
   await settled();
 }
 
-/** Each message follows the one before without waiting for the kernel. */
+/** Sends all tasks in a burst of messages, without waiting for the kernel between them. */
 async function burst(): Promise<void> {
   for (let first = 0; first < options.tasks; first += TASKS_PER_MESSAGE) {
     const tasks = Array.from({ length: TASKS_PER_MESSAGE }, (_, at) =>

@@ -1,4 +1,4 @@
-/** What clients do with a way to a task; each gives how many things it did. */
+/** The client workloads of the mesh benchmark. Each returns how many operations it did. */
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import type { Variant } from './paths.ts';
@@ -19,7 +19,10 @@ export async function exchange(socket: Socket): Promise<void> {
   await once(socket, 'data');
 }
 
-/** One new connection after the other, by several clients at once; each is used before it is closed. */
+/**
+ * Opens `count` connections from several concurrent clients, and exchanges one byte on each before
+ * closing it.
+ */
 export async function connections(variant: Port, count: number): Promise<number> {
   const client = async (): Promise<void> => {
     for (let made = 0; made < count / CLIENTS; made += 1) {
@@ -39,7 +42,9 @@ export async function roundTrips(variant: Port, count: number): Promise<number> 
   return count;
 }
 
-/** So many MiB there and back, over so many connections at once. */
+/**
+ * Sends `count` MiB to the echo server and reads them back, over `streams` concurrent connections.
+ */
 export async function megabytes(variant: Port, count: number, streams: number): Promise<number> {
   const bytes = Math.ceil((count << 20) / streams / CHUNK.length) * CHUNK.length;
   await Promise.all(Array.from({ length: streams }, () => stream(variant, bytes)));

@@ -1,4 +1,4 @@
-/** A task for the benchmark of the mesh, as a process: sends back what it gets, until the client ends. */
+/** The mesh benchmark's task: a TCP echo server in its own process. */
 import { createServer } from 'node:net';
 
 const server = createServer({ noDelay: true, allowHalfOpen: true }, (socket) => {

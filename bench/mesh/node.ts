@@ -1,4 +1,7 @@
-/** A node's mesh for the benchmark, in a process of its own; `Setup` says where its port leads. */
+/**
+ * Runs one node's routing mesh in its own process. `Setup` says where its published port forwards
+ * to.
+ */
 import { readIdentity } from '../../src/main/cluster/ca/security-context.ts';
 import { silentLog } from '../../src/main/log.ts';
 import { MeshThread } from '../../src/main/network/mesh/thread.ts';
@@ -9,9 +12,9 @@ import { freePort } from '../../test/support/cluster.ts';
 
 export type Setup = {
   readonly credentials: Credentials;
-  /** The port of a task of this node. */
+  /** The port of the task, if it runs on this node. */
   readonly task?: number;
-  /** The mesh of the node that has the task. */
+  /** The mesh address of the node that runs the task, if that is another node. */
   readonly far?: string;
 };
 

@@ -1,4 +1,7 @@
-/** The ways to a task that are compared: directly, through Docker's own proxy, one node, and two. */
+/**
+ * Sets up the compared paths to a task: direct, through Docker's userland proxy, through one node,
+ * and through two.
+ */
 import assert from 'node:assert/strict';
 import { type ChildProcess, fork, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -14,7 +17,10 @@ import type { Setup } from './node.ts';
 export type Variant = {
   readonly name: string;
   readonly port: number;
-  /** What stands between client and task; for two nodes the one that is asked. */
+  /**
+   * The proxy process between the client and the task; for two nodes, the one that the client
+   * connects to.
+   */
   readonly proxy?: ProcessStat;
 };
 
@@ -38,7 +44,7 @@ async function dockerProxy(children: ChildProcess[], task: number): Promise<Vari
   const container = ['-container-ip', '127.0.0.1', '-container-port', String(task)];
   const child = spawn(DOCKER_PROXY, ['-proto', 'tcp', ...host, ...container], {
     env: { ...process.env, PATH: findDockerd('28')?.path ?? process.env['PATH'] },
-    // It says on the fourth whether it has the port.
+    // docker-proxy reports on file descriptor 3 whether it could bind the port.
     stdio: ['ignore', 'inherit', 'inherit', 'pipe'],
   });
   children.push(child);
@@ -71,7 +77,7 @@ export class Variants implements Disposable {
     };
     const far = await node('one node', 'far', { task });
     await node('two nodes', 'entry', { far });
-    // What starting a process leaves to do is not the benchmark's.
+    // Let the processes finish starting, so that this work is not measured.
     await sleep(500);
   }
 

@@ -1,4 +1,7 @@
-/** The client of the virtual IP benchmark, as a process: answers each job with its rate. */
+/**
+ * The client process of the virtual IP benchmark. It runs each job that it receives, and replies
+ * with the rate.
+ */
 import { connections, megabytes } from './clients.ts';
 
 export type Job = {

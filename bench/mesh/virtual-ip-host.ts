@@ -25,14 +25,14 @@ export type HostOptions = {
 
 export type HostSamples = {
   readonly rates: { work: Job['work']; direct: number[]; virtual: number[] }[];
-  /** Of this process and of the commands that it runs. */
+  /** The CPU time of one rule change in each round, including that of the commands that it runs. */
   readonly changeCpuMs: number[];
 };
 
 const networkId = 'net';
 const DEVICE = 'br-bench';
 const [GATEWAY, CLIENT, TASK, ATTACHMENT] = ['10.0.0.1', '10.0.0.2', '10.0.0.3', '10.0.0.4'];
-/** Each of these hosts has one task of each service. */
+/** The number of simulated other hosts. Each has one task of each service. */
 const OTHER_HOSTS = 10;
 
 const addressOf = (block: number, at: number): string =>
@@ -43,7 +43,10 @@ const ip = (line: string, prefix: readonly string[] = []): void => {
   execFileSync(command, args);
 };
 
-/** Starts a program as a container on the bridge. Resolves with its first message too. */
+/**
+ * Starts a program in its own network namespace on the bridge. Resolves with the process and its
+ * first message.
+ */
 async function container<First>(file: string, address: string, ...args: readonly string[]) {
   const command = ['--net', process.execPath, join(import.meta.dirname, file), ...args];
   const child = spawn('unshare', command, { stdio: ['ignore', 'ignore', 'inherit', 'ipc'] });
@@ -120,7 +123,8 @@ async function measure({ services, rounds, changes, counts }: HostOptions): Prom
   const client = await container('virtual-ip-client.ts', CLIENT);
   const { receive, virtualIp } = await serve(services);
   const samples: HostSamples = { rates: [], changeCpuMs: [] };
-  // Before the traffic below fills the conntrack table. Child CPU time has a resolution of 10 ms, so changes are averaged.
+  // Measure rule changes before the traffic below fills the conntrack table. Child CPU time has a
+  // resolution of 10 ms, so changes are averaged.
   for (let round = 0; round < rounds; round += 1) {
     const messages = Array.from({ length: changes }, (_, at) => hostMessage(0, services, at % 2));
     const beforeMs = cpuMs();

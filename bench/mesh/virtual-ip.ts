@@ -1,4 +1,7 @@
-/** What a virtual IP costs: traffic against a direct connection on the same bridge, and one change of the rules. */
+/**
+ * Measures the cost of a virtual IP: its traffic compared with a direct connection on the same
+ * bridge, and one change of the nftables rules.
+ */
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';

@@ -24,7 +24,7 @@ export type Cluster = Side & {
   readonly size: Size;
   /** Stops the managers when the row ends. */
   readonly stack: AsyncDisposableStack;
-  /** Names the work that begins, for the progress lines. */
+  /** Sets the name of the current phase, for the progress lines. */
   readonly begin: (work: string) => void;
 };
 
@@ -34,7 +34,10 @@ const DEPLOYED_SERVICES = 10;
 const SERVICES_PER_NETWORK = 5;
 const DEFAULT_HEARTBEAT_MS = 5000;
 const FIRST_PORT = 10_000;
-/** Beyond the networks that every cluster of the benchmarks has. */
+/**
+ * The first subnet's address (10.144.0.0), which is above the networks that every benchmark cluster
+ * has.
+ */
 const FIRST_SUBNET = 0x0a_90_00_00;
 
 async function secondsOf(act: () => Promise<unknown>): Promise<number> {
@@ -102,7 +105,8 @@ async function kill(cluster: Cluster, next: () => Promise<SkeinManager>): Promis
   const work = 'return after a kill';
   assert(await manager.leads(), 'the leader has changed before it was killed');
   const before = await manager.counts();
-  // A new leader waits for workers by this period, so a long one would hide replacements.
+  // Restore the default heartbeat period: a new leader's wait for workers depends on it, so a long
+  // one would hide replaced tasks.
   await manager.setHeartbeat(DEFAULT_HEARTBEAT_MS);
   await crowd.reset();
   cluster.begin(work);
@@ -139,7 +143,7 @@ async function million(cluster: Cluster): Promise<Figure[]> {
   return [...figures, ...(await kill(cluster, restart))];
 }
 
-/** Small requests, when a quarter of a large creation is done. */
+/** Times small requests that are sent when a quarter of a large creation is done. */
 async function busy(cluster: Cluster): Promise<Figure[]> {
   const { manager, crowd, size } = cluster;
   const untilRunning = (id: string, except: readonly string[] = []): Promise<void> =>
@@ -150,7 +154,7 @@ async function busy(cluster: Cluster): Promise<Figure[]> {
   const crashing = await manager.create({ name: 'crashing', replicas: 1 });
   await untilRunning(crashing);
   const old = await manager.runningOf(crashing);
-  // A younger task would get the minimum delay of a crash loop.
+  // Wait, because a younger task would get the minimum restart delay of a crash loop.
   await sleep(RESTART.steadyMs);
   const requests = {
     'small service': async () => untilRunning(await manager.create({ name: 'small', replicas: 1 })),

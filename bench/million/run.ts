@@ -14,7 +14,10 @@ import type { Figure, Row } from './rows.ts';
 const PROGRESS_MS = 5000;
 const WORKERS_PER_PROCESS = 2500;
 
-/** Rough costs of a row on two cores, with the simulated workers. */
+/**
+ * Rough time and memory costs on two cores, including the simulated workers, for estimating a row's
+ * needs.
+ */
 const SECONDS = { manager: 10, service: 0.005, task: 0.000_1, worker: 0.05 };
 const MIB = { manager: 700, service: 0.1, task: 0.003, worker: 0.8 };
 
@@ -42,7 +45,7 @@ const planOf = ({ size: { workers }, managers, hasNetworks = false }: Row): Plan
   managers,
   processes: Math.ceil(workers / WORKERS_PER_PROCESS),
   network: hasNetworks,
-  // With this shape, the workers reconnect when their manager is gone.
+  // The `failover` shape makes the workers reconnect when their manager is gone.
   shapes: ['failover'],
 });
 
@@ -66,7 +69,7 @@ export async function runRow(
   const { manager, crowd } = side;
   assert(manager instanceof SkeinManager);
   joined = crowd;
-  // Fills the compile cache, which a version that was just extracted lacks.
+  // Warm the compile cache, which is empty for a freshly extracted version.
   await manager.command('service', 'ls', '--help');
   await manager.command('stack', 'deploy', '--help');
   const begin = (work: string): void => void (current = { work, fromMs: clockMs() });

@@ -1,4 +1,7 @@
-/** Turns the rounds of a row into figures: each subject's own, and comparisons within each round. */
+/**
+ * Turns a row's samples into figures: one for each compared system (*subject*), and ratios within
+ * each round.
+ */
 import type { Label } from '../kit/bench.ts';
 import { judge } from '../kit/goal-table.ts';
 import { figure, goalText } from '../kit/lines.ts';
@@ -10,7 +13,10 @@ export type Figure = { readonly label: Label; readonly samples: readonly number[
 /** A sample for each round, by the subject's name. */
 export type Rounds<T> = ReadonlyMap<string, readonly T[]>;
 
-/** What a subject uses. `own` is undefined if it has no process besides dockerd. */
+/**
+ * A subject's resource use: that of its own processes (undefined if it has none), and of its
+ * dockerd.
+ */
 export type Usage = { readonly own: number | undefined; readonly dockerd: number };
 
 type Kind = Pick<Label, 'scenario' | 'metric' | 'unit'>;
@@ -37,8 +43,8 @@ export function timeFigures(scenario: string, unit: 'ms' | 's', rounds: Rounds<n
 }
 
 /**
- * Each subject's own processes, its dockerd, and what both add to the dockerd of `docker run`. Only the last
- * can be compared with Swarm, which runs inside dockerd.
+ * Returns figures for each subject's own processes, for its dockerd, and for what both use beyond
+ * the dockerd of `docker run`. Only the last can be compared with Swarm, which runs inside dockerd.
  */
 export function usageFigures(kind: Kind, rounds: Rounds<Usage>): Figure[] {
   const plain = rounds.get('docker run');

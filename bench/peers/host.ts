@@ -1,4 +1,7 @@
-/** What each subject gets for itself: a network namespace, and a Docker 28 engine whose containers are observed. */
+/**
+ * The environment of one compared system: a network namespace, and a Docker 28 engine whose
+ * container starts are recorded.
+ */
 import assert from 'node:assert/strict';
 import { EventEmitter, once } from 'node:events';
 import { existsSync, globSync, mkdirSync, rmdirSync } from 'node:fs';
@@ -11,17 +14,17 @@ import { run, tryRun } from '../../test/support/run.ts';
 import type { Undo } from '../../test/support/undo.ts';
 import { until } from '../../test/support/until.ts';
 
-/** Not `latest`, which Nomad always pulls. */
+/** The image that all subjects run. Its tag is not `latest`, which Nomad always pulls. */
 export const IMAGE = 'bench:1';
 
-/** Generous, because it only ends a run that has failed. */
+/** The timeout of each wait. It is generous, because it only ends a run that has failed. */
 export const TIMEOUT_MS = 300_000;
 
 /** An engine that had to be killed while it had containers leaves their cgroups behind. */
 function removeCgroups(directory: string): void {
   for (const id of globSync('*', { cwd: join(directory, 'data', 'containers') })) {
     for (const cgroup of globSync(`/sys/fs/cgroup/{,*/}docker/${id}`)) {
-      // With cgroup v1, a hierarchy can have several names.
+      // It may be removed already, because with cgroup v1 one hierarchy can have several paths.
       if (existsSync(cgroup)) rmdirSync(cgroup);
     }
   }
@@ -43,11 +46,14 @@ export class Host {
     this.#api = new Docker({ socketPath: engine.socketPath });
   }
 
-  /** Everything that is mounted below `directory` is unmounted with the engine. */
+  /**
+   * Starts the namespace and the engine. Stopping the engine unmounts everything below `directory`.
+   */
   static async start(directory: string, network: LabNetwork, undo: Undo): Promise<Host> {
     mkdirSync(directory);
     const namespace = network.namespace();
-    // No subject can reach a registry, or anything else outside this machine.
+    // Remove the default route, so that no subject can reach a registry or anything else outside
+    // this host.
     run('ip', '-n', namespace.name, 'route', 'del', 'default');
     const { prefix } = namespace;
     const flags = ['--bip=172.31.255.1/24'];

@@ -1,4 +1,4 @@
-/** What subjects use while they have nothing to do. */
+/** Measures the CPU use and thread wake-ups of the compared systems while they are idle. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Figure, figureOf, type Rounds, usageFigures } from './figures.ts';
 import {
@@ -9,11 +9,14 @@ import {
   wakeUpsBetween,
 } from './processes.ts';
 
-/** Per second. The times are milliseconds. */
+/**
+ * Rates per second: milliseconds of CPU time, of the processes and of the programs that they ran,
+ * and wake-ups.
+ */
 type Activity = {
   readonly cpu: number;
   readonly programs: number;
-  /** By the name of the thread. */
+  /** Wake-ups per second, by thread name. */
   readonly wakeUps: ReadonlyMap<string, number>;
 };
 

@@ -61,7 +61,10 @@ function agentConfig({ directory, engine }: Host): string {
   `;
 }
 
-/** The settings of the other orchestrators: no restart delay, and no wait between the batches of an update. */
+/**
+ * A Nomad job with the same settings as the other orchestrators: no restart delay, and no wait
+ * between the batches of an update.
+ */
 function jobFile({ name, replicas }: Service, revision: number): string {
   const [command, ...args] = COMMAND;
   return `
@@ -120,7 +123,8 @@ export async function startNomad(host: Host, program: string, undo: Undo): Promi
   const log = openSync(logFile, 'a');
   const [nsenter = '', ...namespace] = host.namespace.prefix;
   const command = [...namespace, program, 'agent', `-config=${join(directory, 'agent.hcl')}`];
-  // The helper processes put their sockets in TMPDIR, and are recognized by it.
+  // Nomad's helper processes put their sockets in TMPDIR, and the cleanup finds them by this
+  // variable.
   const env = { PATH: process.env['PATH'], TMPDIR: directory, CHECKPOINT_DISABLE: '1' };
   const agent = spawn(nsenter, command, { stdio: ['ignore', log, log], env });
   closeSync(log);

@@ -39,13 +39,13 @@ test('invalid flags are refused', () => {
   }
 });
 
-test('each round begins with the next subject', () => {
+test('the order of the subjects rotates by one in each round', () => {
   const orders = [0, 1, 2, 3].map((round) => rotated(['a', 'b', 'c'], round).join(''));
   assert.deepEqual(orders, ['abc', 'bca', 'cab', 'abc']);
   assert.deepEqual(rotated([], 1), []);
 });
 
-test('ratios are taken within each round', () => {
+test("Skein's time is divided by a peer's time of the same round", () => {
   const rounds = mapOf({ skein: [1000, 2000, 9000], swarm: [2000, 500, 3000] });
   assert.deepEqual(bySide(timeFigures('any', 's', rounds)), {
     skein: [1, 2, 9],

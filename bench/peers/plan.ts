@@ -5,7 +5,10 @@ import { count, parseFlags, select } from '../kit/flags.ts';
 const SUBJECTS = ['skein', 'swarm', 'nomad', 'docker'] as const;
 export type SubjectName = (typeof SUBJECTS)[number];
 
-/** In the order in which they run. Idle comes first, because it measures nodes that have run nothing yet. */
+/**
+ * The rows in the order in which they run. `idle` comes first, because it measures nodes that have
+ * run nothing yet.
+ */
 const ROWS = [
   'idle',
   'one',
@@ -21,9 +24,9 @@ export type Row = (typeof ROWS)[number];
 export type Plan = {
   readonly subjects: readonly SubjectName[];
   readonly rows: readonly { readonly row: Row; readonly rounds: number }[];
-  /** Skein's single file. It is built if none is given. */
+  /** The path of Skein's single binary. It is built if none is given. */
   readonly binary: string | undefined;
-  /** Another single file, which runs as the subject `base`. */
+  /** The path of another Skein binary, which is measured as the subject `base`. */
   readonly base: string | undefined;
 };
 
@@ -59,7 +62,7 @@ export function planOf(args: readonly string[], size: Size): Plan {
   };
 }
 
-/** The order of the turns in a round: each round begins with the next subject. */
+/** The subjects' order in a round: each round begins with the next subject. */
 export function rotated<T>(subjects: readonly T[], round: number): T[] {
   const first = round % subjects.length;
   return [...subjects.slice(first), ...subjects.slice(0, first)];

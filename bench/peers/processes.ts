@@ -82,7 +82,7 @@ export function cpuMsBetween(before: ThreadTimes, after: ThreadTimes): number {
   return ns / 1e6;
 }
 
-/** The CPU time of the programs that these processes have started and that have ended, in steps of 10 ms. */
+/** The CPU time of these processes' exited children, with a resolution of 10 ms. */
 export function endedProgramsMs(pids: readonly number[]): number {
   return pids
     .map((pid) => readProc(`${pid}/stat`))

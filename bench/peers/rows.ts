@@ -18,13 +18,13 @@ import { SCENARIOS, UPDATE } from './targets.ts';
 export type Setting = {
   readonly subjects: readonly Subject[];
   readonly rounds: number;
-  /** How long a subject is left alone before its memory is read. */
+  /** How long a subject stays idle before its memory is read. */
   readonly settleMs: number;
   /** The length of a round of the idle row. */
   readonly windowMs: number;
 };
 
-/** A container that has run this long is not taken for part of a crash loop. */
+/** After a container has run this long, no orchestrator treats its exit as part of a crash loop. */
 const STEADY_MS = 10_000;
 const EARLY = { afterMs: 1000, restartDelayMs: 100 } as const;
 
@@ -33,7 +33,7 @@ const QUIET = { windowMs: 100, cores: 0.1, attempts: 30 } as const;
 const ownProcesses = ({ pid }: Subject): number[] =>
   pid === undefined ? [] : withDescendants(pid, allProcesses());
 
-/** Waits, for three seconds at most, until no subject is still working on an earlier turn. */
+/** Waits, for at most three seconds, until no subject still uses CPU for an earlier measurement. */
 async function untilQuiet(subjects: readonly Subject[]): Promise<void> {
   const pids = subjects.flatMap(({ pid, host }) => [host.engine.pid, pid ?? []].flat());
   for (let attempt = 0; attempt < QUIET.attempts; attempt += 1) {
@@ -58,7 +58,10 @@ async function remove(subject: Subject, service: Service): Promise<void> {
   await subject.host.untilEmpty();
 }
 
-/** Brings the programs and the image into memory, and lets each subject do what it does only once. */
+/**
+ * Starts and removes a small service, to warm the page cache and complete the subject's one-time
+ * setup.
+ */
 export async function warmUp(subject: Subject): Promise<void> {
   await remove(subject, (await start(subject, 3)).service);
 }
@@ -127,7 +130,10 @@ async function earlyKill(subject: Subject): Promise<number> {
   return wallMs;
 }
 
-/** Without Nomad, which adds jitter to a restart delay. */
+/**
+ * Times the replacement of a container that is killed early. Nomad is left out, because it adds
+ * jitter to a restart delay.
+ */
 function earlyKills(setting: Setting): Promise<Rounds<number>> {
   const subjects = orchestrators(setting).subjects.filter(({ name }) => name !== 'nomad');
   return inTurns({ ...setting, subjects }, earlyKill);
@@ -179,7 +185,10 @@ async function idle({ subjects, rounds, settleMs, windowMs }: Setting): Promise<
   return [...memoryFigures(SCENARIOS.idle, memory), ...idleFigures(SCENARIOS.idle, activity)];
 }
 
-/** Nothing is timed, so the next subject starts its containers while this one settles. */
+/**
+ * Measures memory with 100 containers. Nothing is timed, so each subject starts its containers
+ * while the previous one settles.
+ */
 async function hundred({ subjects, rounds, settleMs }: Setting): Promise<Figure[]> {
   const memory = new Map(subjects.map(({ name }): [string, MemoryRound[]] => [name, []]));
   for (let round = 0; round < rounds; round += 1) {

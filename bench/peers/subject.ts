@@ -1,13 +1,16 @@
-/** What `peers` compares: a way to run containers, driven through its own command line. */
+/**
+ * The interface of a *subject*: one of the systems that `peers` compares, driven through its own
+ * CLI.
+ */
 import type { Host } from './host.ts';
 
-/** It exits at once on SIGTERM, so no stop waits for a grace period. */
+/** The containers' command. It exits at once on SIGTERM, so no stop waits for a grace period. */
 export const COMMAND = ['sh', '-c', 'trap "exit 0" TERM; sleep 86400 & wait'] as const;
 
 export type Service = {
   readonly name: string;
   readonly replicas: number;
-  /** Default: 0. Only Skein and Swarm take it. */
+  /** The restart delay; default 0. Only Skein and Swarm use it. */
   readonly restartDelayMs?: number;
 };
 
@@ -15,12 +18,18 @@ export type Subject = {
   readonly name: string;
   readonly version: string;
   readonly host: Host;
-  /** Its daemon, if it has one besides dockerd. */
+  /** The process ID of its daemon, if it has one besides dockerd. */
   readonly pid?: number;
-  /** Each of these resolves when its command exits, which can be before the containers have changed. */
+  /**
+   * `create`, `remove` and `update` resolve when their command exits, which can be before the
+   * containers have changed.
+   */
   readonly create: (service: Service) => Promise<unknown>;
   readonly remove: (service: Service) => Promise<unknown>;
-  /** Changes an environment variable. Only orchestrators have it, and only they replace a killed container. */
+  /**
+   * Starts a rolling update by changing an environment variable. Only orchestrators have this, and
+   * only they replace a killed container.
+   */
   readonly update?: (service: Service) => Promise<unknown>;
   /** Runs a service from a Compose file with `restart: always`. Only Skein has it. */
   readonly compose?: Pick<Subject, 'create' | 'remove'>;

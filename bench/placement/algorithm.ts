@@ -1,4 +1,7 @@
-/** What the placement engine, the plain heap and an older checkout's engine have in common. */
+/**
+ * The interface that the real scheduler, the heap-based reference and an older checkout's scheduler
+ * share.
+ */
 import type { ToPlacement } from '../../src/shared/lanes/placement.ts';
 
 export type Change = Exclude<ToPlacement, { readonly t: 'turn' }>;
@@ -12,10 +15,12 @@ export type PlacementAlgorithm = {
   };
 };
 
-/** The clock of all turns: failures, which need one, are not part of any scenario. */
+/**
+ * A fixed time for all scheduling passes. Only task failures need a clock, and no scenario has any.
+ */
 const NOW_MS = 1_000_000;
 
-/** Decides all that can be decided. @returns how many decisions that were */
+/** Runs scheduling passes until no more tasks can be placed. @returns the number of decisions */
 export function settle(
   engine: PlacementAlgorithm,
   receive?: (tasks: Int32Array, nodes: Int32Array) => void,

@@ -1,11 +1,12 @@
 /**
- * Placement by binary heaps alone, said as plainly as it can be and still be run at full size: the
- * engine's decisions are held against it before they are timed. It knows what the scenarios need
- * (facts, reservations, one level of spread) and no failures, host ports or given nodes.
+ * A simple reference scheduler that uses only binary heaps, and is fast enough to run at full size.
+ * The real scheduler's decisions are checked against it before they are timed. It supports what the
+ * scenarios need (node filters, reservations, one spread preference), and no failures, host ports
+ * or preassigned nodes.
  *
- * A group gets heaps of the nodes that fit, one for each branch of its spread. A group of one whose
- * service is nowhere yet needs no heaps of its own: those share a heap for each profile, in which an
- * entry that is out of date is put right when it comes to the top.
+ * A group of tasks gets a heap of the nodes that fit for each spread branch. A single task of a
+ * service with no other tasks uses a shared heap for its profile instead, in which an outdated
+ * entry is updated when it reaches the top.
  */
 import assert from 'node:assert/strict';
 import type { NodeFacts } from '../../src/shared/lanes/placement.ts';
@@ -24,7 +25,7 @@ const COUNTS_MAX = 2 ** 15;
 type Group = {
   readonly service: number;
   readonly profile: CompiledProfile;
-  /** Tasks in the order in which they came, of which the first `placed` are placed. */
+  /** The tasks in arrival order. The first `placed` of them have a node. */
   tasks: number[];
   placed: number;
 };
@@ -40,7 +41,10 @@ export class PlainHeap implements PlacementAlgorithm {
   readonly #held = new Map<number, Held>();
   /** Active tasks by service and node. */
   readonly #replicas = new Map<number, Map<number, number>>();
-  /** For groups of one, by profile; void once a node has more than it had. */
+  /**
+   * The shared heap of each profile, for single tasks. Cleared when a node changes or a task is
+   * released.
+   */
   readonly #shared = new Map<CompiledProfile, number[]>();
   #waiting = new Set<Group>();
   #tasks: number[] = [];
@@ -186,7 +190,7 @@ export class PlainHeap implements PlacementAlgorithm {
     replicas?: ReadonlyMap<number, number>,
   ): number[] {
     const fit = nodes.filter((node) => this.#fits(profile, node));
-    // Sorted, and so a heap.
+    // A sorted array is a valid heap.
     return fit.map((node) => this.#rank(node, replicas?.get(node) ?? 0)).toSorted((a, b) => a - b);
   }
 
@@ -200,7 +204,7 @@ export class PlainHeap implements PlacementAlgorithm {
     return this.#replicas.get(service)?.get(node) ?? 0;
   }
 
-  /** The node order in one number, lower is better. */
+  /** Packs a node's sort keys and its number into one number; lower is better. */
   #rank(node: number, replicas: number): number {
     const active = this.#active[node] ?? 0;
     assert.ok(active < COUNTS_MAX && replicas < COUNTS_MAX);

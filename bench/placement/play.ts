@@ -1,4 +1,7 @@
-/** A scenario as messages: written down once, with the decisions of the plain heap, then played. */
+/**
+ * Records a scenario as a script of messages, with the reference scheduler's decisions, and replays
+ * it.
+ */
 import assert from 'node:assert/strict';
 import { Numbers } from '../../src/main/orchestration/leader/mirror/numbers.ts';
 import { settle, type Change, type PlacementAlgorithm } from './algorithm.ts';
@@ -6,22 +9,31 @@ import { PlainHeap } from './plain-heap.ts';
 import type { Grouping, Scenario } from './scenarios.ts';
 
 export type Script = {
-  /** Not timed: nodes and profiles, and tasks of each profile, so that nothing is new. */
+  /**
+   * The untimed setup: nodes, profiles, and some tasks of each profile to warm the scheduler's
+   * caches.
+   */
   readonly before: readonly (readonly Change[])[];
-  /** Timed; each part ends with a turn, or with several if there is more. */
+  /**
+   * The timed batches of messages. Each is followed by scheduling passes until no more tasks can be
+   * placed.
+   */
   readonly parts: readonly (readonly Change[])[];
-  /** What the plain heap decided in the parts, in order. */
+  /**
+   * The reference scheduler's decisions for the timed batches, in order: `tasks[i]` goes to
+   * `nodes[i]`.
+   */
   readonly tasks: Int32Array;
   readonly nodes: Int32Array;
 };
 
-/** Writes a scenario down. */
+/** Records a scenario as a script. */
 export function write(scenario: Scenario, grouping: Grouping): Script {
   const writer = new Writer(scenario, grouping);
   return writer.script();
 }
 
-/** An engine that knows the cluster and has placed nothing but the tasks before. */
+/** Applies the script's untimed setup to a scheduler, and returns that scheduler. */
 export function begin<Algorithm extends PlacementAlgorithm>(
   engine: Algorithm,
   script: Script,
@@ -33,7 +45,7 @@ export function begin<Algorithm extends PlacementAlgorithm>(
   return engine;
 }
 
-/** Plays the timed parts. @returns how many decisions were made */
+/** Replays the timed batches. @returns how many decisions were made */
 export function play(engine: PlacementAlgorithm, { parts }: Script): number {
   let decisions = 0;
   for (const part of parts) {
@@ -43,7 +55,7 @@ export function play(engine: PlacementAlgorithm, { parts }: Script): number {
   return decisions;
 }
 
-/** Plays the timed parts and holds every decision against the plain heap's. */
+/** Replays the timed batches, and asserts that every decision equals the reference scheduler's. */
 export function check(engine: PlacementAlgorithm, script: Script, name: string): void {
   let at = 0;
   const receive = (tasks: Int32Array, nodes: Int32Array): void => {
@@ -69,9 +81,12 @@ class Writer {
   readonly #grouping: Grouping;
   readonly #heap = new PlainHeap();
   readonly #nodeOf = new Map<number, number>();
-  /** The shape of each task that has one of its own. */
+  /** The shape number of each task that is the only task of its service. */
   readonly #shapeOf = new Map<number, number>();
-  /** As main gives them: what is gone leaves its number to another, a turn later. */
+  /**
+   * Allocates numbers as the main thread does: a released number is reused after the next
+   * scheduling pass.
+   */
   readonly #taskNumbers = new Numbers();
   readonly #shapeNumbers = new Numbers();
   #turn = 0;
@@ -92,7 +107,8 @@ class Writer {
     for (let node = 0; node < nodes; node++) this.#emit({ t: 'node', node, facts: factsOf(node) });
     for (const [profile, facts] of profiles.entries()) this.#emit({ t: 'profile', profile, facts });
     const known = this.#newShapes(profiles.length, (i) => i);
-    // One task of each alone, then two together: a spread matters only to the second.
+    // Warm up with one task of each profile, then with two more, since spread preferences apply
+    // only from the second task on.
     this.#emit({ t: 'place', tasks: this.#newTasks(known.length), shapes: known });
     settle(this.#heap);
     this.#begin(this.#before);
@@ -145,7 +161,7 @@ class Writer {
     return shapes;
   }
 
-  /** The services that all tasks are of; none when each is alone. */
+  /** Creates the services that the tasks belong to; none if each task is its own service. */
   #services(): Int32Array {
     const { services, profiles } = this.#scenario;
     if (this.#grouping === 'alone') return new Int32Array(0);
@@ -163,7 +179,7 @@ class Writer {
     this.#emit({ t: 'place', tasks, shapes });
   }
 
-  /** Tasks are no more, nor are the shapes that only they had. */
+  /** Deletes these tasks, and the shapes that only they used. */
   #lose(tasks: readonly number[]): void {
     const shapes: number[] = [];
     for (const task of tasks) {

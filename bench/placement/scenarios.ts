@@ -1,25 +1,28 @@
 /**
- * The scenarios: clusters, and what happens to them. SwarmKit's own scheduler benchmark gives the
- * first shapes (nodes by tasks, each task a group of its own); the hard ones make filters fail,
- * nodes differ, or the cluster change.
+ * The placement benchmark's scenarios. The plain ones have the node and task counts of SwarmKit's
+ * scheduler benchmark. In the harder ones filters reject nodes, nodes differ, or the cluster
+ * changes.
  */
 import type { NodeFacts, Profile } from '../../src/shared/lanes/placement.ts';
 import { nodeFacts, profile } from '../../src/workers/placement/core/testing/fixtures.ts';
 
-/** Whether each task is a service of its own, or all are of one or a few. */
+/** Whether each task is its own service (`alone`), or the tasks belong to a few services. */
 export type Grouping = 'alone' | 'services';
 
 export type Scenario = {
   readonly name: string;
   readonly nodes: number;
   readonly tasks: number;
-  /** Over how many turns the tasks come. */
+  /** The number of batches in which the tasks arrive, each followed by a scheduling pass. */
   readonly turns: number;
-  /** How many services the tasks are of, when they are not alone. */
+  /** The number of services that the tasks belong to, unless each task is its own service. */
   readonly services: number;
   readonly factsOf: (node: number) => NodeFacts;
   readonly profiles: readonly Profile[];
-  /** In each round so many nodes go and the ones before come back; their tasks are placed anew. */
+  /**
+   * In each round, this share of the nodes goes down and the previous ones return. The lost tasks
+   * are placed again.
+   */
   readonly flapping?: { readonly rounds: number; readonly share: number };
 };
 
@@ -59,8 +62,8 @@ function labelled(nodes: number, tasks: number): Scenario {
 }
 
 /**
- * Nine in ten nodes are left with a little less than a task reserves, in the same room step, and
- * with no tasks: so they come first in the node order, and no filing by room passes them over.
+ * Nine in ten nodes have slightly less CPU than a task reserves, in the same free-resource bucket,
+ * and have no tasks. They therefore rank first, and the scheduler cannot skip them by their bucket.
  */
 function full(nodes: number, tasks: number): Scenario {
   const needed = 450e6;
@@ -110,7 +113,7 @@ function flapping(nodes: number, tasks: number): Scenario {
   };
 }
 
-/** Small enough for the slow oracle, or for a check that nothing rots. */
+/** Scenarios small enough for the brute-force oracle, which only check that the benchmark works. */
 export const TINY: readonly Scenario[] = [
   plain(7, 40, 2),
   constrained(12, 40),
@@ -121,7 +124,10 @@ export const TINY: readonly Scenario[] = [
   { ...flapping(10, 30), services: 3 },
 ];
 
-/** For a minute's run: the same kinds, smaller where that changes nothing but the time. */
+/**
+ * Scenarios for a one-minute run: the same kinds as `FULL`, smaller where that affects only the
+ * duration.
+ */
 export const SHORT: readonly Scenario[] = [
   plain(1_000, 100_000, 100),
   plain(1_000, 100_000),
@@ -134,7 +140,7 @@ export const SHORT: readonly Scenario[] = [
   flapping(1_000, 100_000),
 ];
 
-/** All: the turns of small ones are repeated, so that there is something to time. */
+/** All scenarios. Small batches are repeated, so that they take long enough to time. */
 export const FULL: readonly Scenario[] = [
   plain(1_000, 100_000, 100),
   plain(1_000, 100_000, 10),

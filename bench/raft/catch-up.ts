@@ -1,4 +1,4 @@
-/** A manager that joins a group whose log begins after a large snapshot. */
+/** Measures how a new manager catches up from a large raft snapshot. */
 import assert from 'node:assert/strict';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -10,9 +10,9 @@ import { startGroup } from './group.ts';
 import { watchStrain, type Strain } from './strain.ts';
 
 const OBJECT_BYTES = 500_000;
-/** Writes at a time while the store is filled. */
+/** The number of concurrent writes while the store is filled. */
 const AT_ONCE = 8;
-/** How often it is looked whether the log was compacted. */
+/** How often to check whether the raft log was compacted. */
 const POLL_MS = 5;
 
 async function waitFor(isSo: () => boolean): Promise<void> {

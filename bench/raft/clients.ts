@@ -1,6 +1,6 @@
 /**
- * Clients in closed loops: each writes an object of its own anew, waits for the commit, and writes again.
- * So the store keeps its size however long it takes, and it is known what has to stand in it.
+ * Closed-loop clients: each overwrites its own object, waits for the commit, and writes again. The
+ * store therefore keeps its size however long they run, and its expected contents are known.
  */
 import { realEnv } from '../../src/main/env.ts';
 import type { ReplicatedStore } from '../../src/main/cluster/store/store.ts';
@@ -10,25 +10,31 @@ import { digestOf, numberedBytes, type Contents } from './member.ts';
 
 const PAYLOAD_BYTES = 200;
 
-/** Milliseconds of commits, and of the disk's own synced writes where those take turns with them. */
+/**
+ * The latencies in milliseconds of commits, and of raw synced disk writes if those were interleaved
+ * with them.
+ */
 export type Times = { readonly commits: number[]; readonly raw: number[] };
 
 export class Clients {
   readonly #store: ReplicatedStore;
-  /** Of each client's object: its id and the last number in it that was acknowledged. */
+  /** For each client, its object's ID and the last sequence number whose write was acknowledged. */
   readonly #objects: { readonly id: string; acknowledged: number }[] = [];
 
   constructor(store: ReplicatedStore) {
     this.#store = store;
   }
 
-  /** What has to stand in the log, when nothing is in flight. */
+  /** A digest of what the store must contain once no write is in flight. */
   get acknowledged(): Contents {
     const written = this.#objects.filter(({ acknowledged }) => acknowledged > 0);
     return digestOf(written.map(({ id, acknowledged }) => ({ id, number: acknowledged })));
   }
 
-  /** So many clients for some time. A single one takes turns with the disk itself, which has its moods. */
+  /**
+   * Runs `count` clients for `ms`. A single client alternates with raw disk writes, because the
+   * disk's latency varies over time.
+   */
   async run(count: number, ms: number, file: RawFile): Promise<Times> {
     while (this.#objects.length < count)
       this.#objects.push({ id: realEnv.newId(), acknowledged: 0 });

@@ -1,4 +1,7 @@
-/** A follower in a process of its own: told by its parent who it is, and asked by it what it holds. */
+/**
+ * A raft follower in its own process. Its parent sends its options, and then queries its contents
+ * and statistics.
+ */
 import { watchStrain, type Strain } from './strain.ts';
 import { startMember, type Contents, type MemberOptions } from './member.ts';
 
@@ -6,7 +9,9 @@ export type ToFollower =
   | {
       readonly t: 'start';
       readonly options: Omit<MemberOptions, 'services'>;
-      /** To watch what it does to the process, which takes some of its time itself. */
+      /**
+       * Whether to monitor event-loop delay and buffer memory, which itself costs some CPU time.
+       */
       readonly watched: boolean;
     }
   /** Asks for the contents, once this index is applied. */
@@ -20,7 +25,7 @@ export type FromFollower =
   | { readonly t: 'saves'; readonly saves: number }
   | { readonly t: 'strain'; readonly strain: Strain };
 
-/** How often a follower looks whether it has applied what it waits for. */
+/** How often the follower checks whether it has applied the requested index. */
 const POLL_MS = 5;
 
 const reply = (message: FromFollower): void => void process.send?.(message);
@@ -30,7 +35,8 @@ const { promise: first, resolve } =
 process.on('message', (message: ToFollower) => message.t === 'start' && resolve(message));
 const { options, watched } = await first;
 const member = await startMember(options);
-const strain = watched ? watchStrain() : undefined; // a new log is made, and opened, before anything is served
+const strain = watched ? watchStrain() : undefined;
+// The raft log has been created and opened, so queries can be answered from here on.
 process.on('message', (message: ToFollower) => {
   if (message.t === 'saves') reply({ t: 'saves', saves: member.saved().saves });
   if (message.t === 'strain' && strain !== undefined) reply({ t: 'strain', strain: strain.stop() });

@@ -14,9 +14,9 @@ import type { Strain } from './strain.ts';
 export type Group = AsyncDisposable & {
   readonly leader: Member;
   readonly saves: () => Promise<Saves>;
-  /** Lets one more manager in; resolves when it has all that the leader has. */
+  /** Adds a manager, and resolves when it has caught up with the leader. */
   readonly add: () => Promise<{ readonly contents: Contents; readonly strain: Strain }>;
-  /** What each member holds when it has applied all that the leader has. */
+  /** Returns each member's store contents, once it has applied all of the leader's entries. */
   readonly contents: () => Promise<readonly Contents[]>;
 };
 
@@ -34,7 +34,7 @@ class Follower implements AsyncDisposable {
     return follower;
   }
 
-  /** One question at a time. */
+  /** Sends a query to the follower, and waits for its answer. Only one may be pending at a time. */
   async ask<T extends FromFollower['t']>(
     message: ToFollower,
     kind: T,

@@ -1,22 +1,25 @@
-/** What a member's log does for so many clients at a time, beside the disk itself, in rounds. */
+/**
+ * Measures raft commits under a given number of concurrent clients, in rounds, compared with raw
+ * disk writes.
+ */
 import type { Goal, Label, Session } from '../kit/bench.ts';
 import { quantile } from '../kit/stats.ts';
 import type { Clients } from './clients.ts';
 import type { RawFile } from './disk.ts';
 
-/** What logs were asked to store so far. */
+/** Counters of the writes to the raft logs so far. */
 export type Saves = {
-  /** Synced writes of the leader's. */
+  /** The leader's synced writes. */
   readonly leader: number;
-  /** Synced writes of a follower's, on average. */
+  /** The average number of synced writes per follower. */
   readonly follower: number;
-  /** What the entries carried, at the leader's. */
+  /** The payload bytes of the entries that the leader has written. */
   readonly bytes: number;
 };
 
 export type Load = {
   readonly clients: Clients;
-  /** Commits that are waited for at a time. */
+  /** The number of concurrent commits. */
   readonly inFlight: number;
   readonly saves: () => Saves | Promise<Saves>;
 };
@@ -25,21 +28,21 @@ export type LoadFigure = Pick<Label, 'metric' | 'unit' | 'better'> & {
   readonly of: (result: Result) => number;
 };
 
-/** What one round of one load came to. */
+/** The results of one round of one load. */
 export type Result = {
   readonly perSecond: number;
   readonly p50: number;
   readonly p99: number;
-  /** Median of the disk's own synced writes meanwhile; NaN for many clients. */
+  /** The median latency of raw synced writes in the same round; NaN with more than one client. */
   readonly rawP50: number;
-  /** Of this process: clients, store and log. */
+  /** This process's CPU time per commit, including the clients, the store and the raft log. */
   readonly cpuUs: number;
   readonly bytes: number;
   readonly perSave: number;
   readonly savesOfFollower: number;
 };
 
-/** Clients whose commits are to share log writes, and how many of them a write is to carry. */
+/** With `MANY` concurrent clients, each log write should carry at least `GROUP_GOAL` commits. */
 const MANY = 1024;
 const GROUP_GOAL = { atLeast: 50 } as const;
 
@@ -66,7 +69,7 @@ async function measure(load: Load, ms: number, file: RawFile): Promise<Result> {
   };
 }
 
-/** Results by load, round by round; the first round does not count. */
+/** Runs every load in each round, after a warm-up round, and returns the results by load. */
 export async function playLoads(
   session: Session,
   loads: readonly Load[],
@@ -119,7 +122,7 @@ export function reportLoad(
     readonly load: Load;
     readonly results: readonly Result[];
     readonly more?: readonly LoadFigure[];
-    /** Of a single client's commit over the disk's own synced write. */
+    /** The goal for a single client's commit latency, as a multiple of a raw synced write's. */
     readonly ratioGoal?: Goal | undefined;
   },
 ): void {

@@ -1,4 +1,7 @@
-/** A manager's raft half as it is in a cluster: store, log on the disk, gRPC over mutual TLS. */
+/**
+ * Starts the raft part of a manager as in a real cluster: the store, a log on disk, and gRPC over
+ * mutual TLS.
+ */
 import { createHash } from 'node:crypto';
 import { mkdir } from 'node:fs/promises';
 import { realEnv } from '../../src/main/env.ts';
@@ -19,34 +22,37 @@ export type MemberOptions = {
   readonly nodeId: string;
   readonly organization: string;
   readonly credentials: Credentials;
-  /** Who lets this member in; without, it founds a group, unless its log knows one already. */
+  /**
+   * The address of a member to join through. Without it, a new group is bootstrapped, unless the
+   * log already has one.
+   */
   readonly joins?: string | undefined;
-  /** Entries that stay behind a snapshot; 500 unless given. */
+  /** How many raft entries are kept after a snapshot. Default: 500. */
   readonly keep?: number;
-  /** More services for its listener. */
+  /** Additional gRPC services for the member's listener. */
   readonly services?: (store: ReplicatedStore) => readonly Implementation[];
 };
 
-/** What a member holds, to be compared with others. */
+/** A digest of a member's store, for comparing it with others. */
 export type Contents = { readonly count: number; readonly digest: string };
 
 export type Member = AsyncDisposable & {
   readonly store: ReplicatedStore;
   readonly group: RaftGroup;
   readonly address: string;
-  /** Writes of the log that were waited for, and the bytes that their entries carried. */
+  /** The number of synced log writes so far, and the payload bytes of their entries. */
   readonly saved: () => { readonly saves: number; readonly bytes: number };
   readonly contents: () => Contents;
 };
 
 const KEY = new Uint8Array(32).fill(7);
 const TICK_MS = 200;
-/** As a cluster has it by default. */
+/** A cluster's default snapshot settings. */
 const SNAPSHOTS = { interval: 10_000, keep: 500 } as const;
 
 const NUMBER_BYTES = 8;
 
-/** What an object carries: a number, and bytes that only take room. */
+/** Builds an object's payload: a sequence number, followed by padding. */
 export function numberedBytes(number: number, length: number): Uint8Array {
   const bytes = Buffer.alloc(length, 1);
   bytes.writeDoubleLE(number);
@@ -67,7 +73,7 @@ export function digestOf(
   return { count: sorted.length, digest };
 }
 
-/** The log, counting what is waited for. */
+/** A raft log that counts its synced writes and their bytes. */
 class CountedLog extends LmdbLog {
   saves = 0;
   bytes = 0;
@@ -80,7 +86,7 @@ class CountedLog extends LmdbLog {
   }
 }
 
-/** Starts a member; resolves when it leads or, joining, follows. */
+/** Starts a member. Resolves when it is the leader or, with `joins`, has joined. */
 export async function startMember(options: MemberOptions): Promise<Member> {
   const { directory, nodeId, organization, credentials, joins } = options;
   await mkdir(directory, { recursive: true });
@@ -124,7 +130,7 @@ export async function startMember(options: MemberOptions): Promise<Member> {
   });
   ({ address } = listener);
   if (log.member() !== undefined) {
-    // It goes on where it ended.
+    // The log already has this member, which resumes from it.
   } else if (joins === undefined) {
     await bootstrapLog(log, RaftMember.create({ raftId: newRaftId(), nodeId, addr: address }), []);
   } else {

@@ -1,16 +1,21 @@
-/** What work does to a process: how long its longest turn was, and how much memory it took at most. */
+/**
+ * Measures a process's longest event-loop iteration and its peak buffer memory during some work.
+ */
 
 export type Strain = {
-  /** Processor time of the longest turn of the event loop, ms. */
+  /** The CPU time of the longest event-loop iteration, in milliseconds. */
   readonly longestTurnMs: number;
-  /** Bytes in buffers at most, less those at the beginning. */
+  /** The peak size of all ArrayBuffers, minus their size at the start. */
   readonly bufferBytes: number;
 };
 
-/** Turns shorter than this are not told apart: the kernel's clock is too coarse. */
+/**
+ * The sampling interval. Shorter event-loop iterations cannot be distinguished, because the
+ * kernel's clock is too coarse.
+ */
 const POLL_MS = 2;
 
-/** Watches this process until it is stopped. */
+/** Samples this process until `stop` is called. */
 export function watchStrain(): { readonly stop: () => Strain } {
   const atStart = process.memoryUsage().arrayBuffers;
   let longestTurnMs = 0;
@@ -22,7 +27,7 @@ export function watchStrain(): { readonly stop: () => Strain } {
     longestTurnMs = Math.max(longestTurnMs, (used.user + used.system) / 1000);
     most = Math.max(most, process.memoryUsage().arrayBuffers);
   }, POLL_MS);
-  timer.unref(); // who watches does not stay for that alone
+  timer.unref(); // sampling must not keep the process alive
   return {
     stop: () => {
       clearInterval(timer);

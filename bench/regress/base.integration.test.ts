@@ -31,7 +31,7 @@ function repository(undo: Undo, tags: readonly string[]): string {
 
 const versionOf = ({ checkout }: Base): string => readFileSync(join(checkout, 'version'), 'utf8');
 
-test('the base is the highest release or a named commit, and is removed afterwards', () => {
+test('the base version is the highest release tag or a named commit, and its checkout is removed afterwards', () => {
   using undo = new Undo();
   const tree = repository(undo, ['v0.10.0', 'v0.9.1', 'v0.11.0-rc1']);
   const base = extractBase(tree, undefined, undo);
@@ -48,7 +48,7 @@ test('a shallow clone fetches the release', () => {
   assert.equal(versionOf(extractBase(join(origin, 'clone'), undefined, undo)), 'v1.0.0');
 });
 
-test('a missing base is named', () => {
+test('a base version that cannot be found gives an error that names it', () => {
   using undo = new Undo();
   const tree = repository(undo, ['first']);
   assert.throws(

@@ -27,7 +27,10 @@ function commitOf(tree: string, name: string): string | undefined {
   return status === 0 ? stdout.trim() : undefined;
 }
 
-/** A shallow clone may have a tag and still lack a newer one. */
+/**
+ * Fetches from origin if the wanted commit is missing, or if a shallow clone may lack a newer
+ * release tag.
+ */
 function fetchIfMissing(tree: string, wanted: string | undefined): void {
   const isShallow = run(tree, 'git', 'rev-parse', '--is-shallow-repository') === 'true';
   const isHere = commitOf(tree, wanted ?? lastRelease(tree)) !== undefined;

@@ -31,7 +31,7 @@ export type Sizes = {
   readonly isTiny: boolean;
 };
 
-/** In seconds. */
+/** Wall time and CPU time, in seconds. */
 export type Cost = { readonly time: number; readonly cpu: number };
 
 export type Row = {
@@ -59,12 +59,15 @@ const reconnect = ({ workers }: Sizes): Row => ({
   },
 });
 
-/** `cpu` is that of all threads. */
+/**
+ * A row that times one shape of the `tasks` benchmark. Its CPU time covers all of the manager's
+ * threads.
+ */
 const starts = (shape: ShapeName, plan: Plan, tasks: number, isTiny: boolean): Row => ({
   scenario: scenarioOf(shape, { ...plan, tasks }),
   open: async (checkout, cleanup) => {
     const side = await skeinSide(plan, cleanup, { checkout });
-    // A warm-up.
+    // Warm the manager up with an untimed round.
     if (!isTiny) await SHAPES[shape](side, Math.min(tasks, 5000));
     return async () => {
       const [measured = assert.fail('nothing was measured')] = await SHAPES[shape](side, tasks);

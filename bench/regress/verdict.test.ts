@@ -16,13 +16,14 @@ for (const [what, ratios, verdict] of [
   ['a steady loss of 2 %', [1.02, 1.02, 1.02], 'not slower'],
   ['a steady gain', STEADY_LOSS.map((ratio) => 1 / ratio), 'faster'],
 ] as const) {
-  test(`${what}: ${verdict}`, () => assert.equal(verdictOf(estimate(ratios)), verdict));
+  test(`the verdict for ${what} is "${verdict}"`, () =>
+    assert.equal(verdictOf(estimate(ratios)), verdict));
 }
 
 const about = (ratios: readonly number[]): string[] =>
   summary([{ name: 'each cpu', ...estimate(ratios) }]);
 
-test('the summary names what is slower, and does not pass a noisy run', () => {
+test('the summary names the slower rows, and reports a noisy run as too noisy to judge', () => {
   assert.deepEqual(about(STEADY_LOSS), [
     '  each cpu        1.20 (1.14 to 1.27)    SLOWER',
     'Slower: each cpu.',

@@ -2,9 +2,9 @@
 
 /** Student's t for a 98 % interval, from 2 rounds on. Further rounds use the last value, which errs on the wide side. */
 const STUDENT = [31.82, 6.97, 4.54, 3.75, 3.37, 3.14, 3, 2.9, 2.82, 2.76, 2.72, 2.68, 2.65, 2.62];
-/** A smaller difference is not reported, however steady it is. */
+/** A smaller ratio is not reported as a change, however consistent it is. */
 const NEGLIGIBLE = 1.05;
-/** The loss that a run must rule out. */
+/** The verdict "not slower" needs the confidence interval to end at or below this ratio. */
 const TOLERATED = 1.1;
 
 export type Estimate = { readonly ratio: number; readonly low: number; readonly high: number };

@@ -15,9 +15,9 @@ export type Ending = 'kill' | 'stop';
 
 export type Plan = {
   readonly workers: number;
-  /** Processes of the workers. */
+  /** The number of processes that run the simulated workers. */
   readonly processes: number;
-  /** How long the idle manager is watched. */
+  /** How long the idle manager is measured. */
   readonly watchMs: number;
   readonly endings: readonly Ending[];
   readonly engines?: boolean;
@@ -39,7 +39,7 @@ export type Cluster = {
   readonly plan: Plan;
   readonly session: Pick<Session, 'record'>;
   readonly crowd: Crowd;
-  /** Starts a manager on the data; the first one makes it. */
+  /** Starts another manager process on the same state directory and port. */
   readonly start: () => Promise<SkeinManager>;
 };
 
@@ -51,7 +51,10 @@ export function report({ session }: Cluster, scenario: string, figures: readonly
   }
 }
 
-/** All workers have a session, and the store says so of them and of the manager's own node. */
+/**
+ * Waits until all workers have a session, and the store has them and the manager's own node as
+ * READY.
+ */
 export async function untilAllReady(
   manager: SkeinManager,
   crowd: Crowd,
@@ -66,12 +69,12 @@ export async function untilAllReady(
   });
 }
 
-/** The workers hold what they held, and it runs. */
+/** Asserts that the workers still run the same tasks, and that none was replaced. */
 export async function checkTasks(manager: SkeinManager, { plan, crowd }: Cluster): Promise<void> {
   const { workers: tasks } = plan;
   await until('all tasks run', TIMEOUT_MS / 5, async () => {
     const { running, stored } = (await manager.read()).tasks;
-    // More are stored when a node was given up and its task has run elsewhere.
+    // More tasks would be stored if a node had been marked down and its task replaced.
     assert.deepEqual({ running, stored }, { running: tasks, stored: tasks });
     return true;
   });

@@ -1,6 +1,8 @@
 /**
- * What a returning worker costs a manager that was killed, in alternating rounds beside `SKEIN_BASE`. The workers are
- * suspended until the next manager is at rest, so its start is not counted. Heartbeats are rare, for the same reason.
+ * Measures what one reconnecting worker costs a manager that was killed and restarted, in rounds
+ * that alternate with `SKEIN_BASE`. The workers are suspended until the new manager is idle, so
+ * that its startup is not counted. The heartbeat period is long, so that heartbeats are not counted
+ * either.
  */
 import { Undo } from '../../test/support/undo.ts';
 import { until } from '../../test/support/until.ts';

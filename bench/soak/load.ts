@@ -3,7 +3,9 @@ import { setTimeout as sleep } from 'node:timers/promises';
 
 export type Operation = {
   readonly name: string;
-  /** From one start to the next. A run that takes longer delays the next, so load never piles up. */
+  /**
+   * The interval between starts. A run that takes longer delays the next, so load never piles up.
+   */
   readonly everyMs: number;
   /** @param signal aborts when the run has taken too long */
   readonly run: (round: number, signal: AbortSignal) => Promise<void>;
@@ -11,9 +13,9 @@ export type Operation = {
 
 type Tally = { done: number; failed: number; readonly errors: Set<string> };
 
-/** Long enough for a rolling update on an overloaded machine. */
+/** The timeout of one operation: long enough for a rolling update on an overloaded host. */
 const TIMEOUT_MS = 180_000;
-/** Different messages that are printed for each operation. */
+/** At most this many distinct error messages are printed for each operation. */
 const ERRORS_MAX = 5;
 
 export class Load {

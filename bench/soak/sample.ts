@@ -1,4 +1,7 @@
-/** What a node holds at one moment, and the rule by which each of these series is judged. */
+/**
+ * Samples a node's memory, file descriptors, threads and disk use, each with the rule by which its
+ * growth is judged.
+ */
 import { lstatSync, readdirSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { LOG_STORE } from '../../src/shared/model/monitoring/log-store.ts';
@@ -21,7 +24,7 @@ const BOUNDS: Readonly<Record<string, number>> = {
   'worker/usage': 25,
 };
 
-/** Everything else in the state directory has to level off. */
+/** The series for the rest of the state directory, which has no bound and must stop growing. */
 const OTHER_FILES = 'other files';
 
 export function readProcess(pid: number): Reading[] {
@@ -29,7 +32,7 @@ export function readProcess(pid: number): Reading[] {
   const megabytes = (field: string): number => bytesOf(stat.pids, 'smaps_rollup', field) / 1e6;
   return [
     { name: 'PSS', unit: 'MB', value: megabytes('Pss'), tolerance: 4 },
-    // Without the pages of files, which the kernel takes back when it needs memory.
+    // Excludes file-backed pages, which the kernel reclaims when it needs memory.
     { name: 'anonymous', unit: 'MB', value: megabytes('Pss_Anon'), tolerance: 4 },
     { name: 'fds', unit: '', value: stat.descriptors(), tolerance: 4 },
     { name: 'threads', unit: '', value: stat.list('task').length, tolerance: 1 },
@@ -44,7 +47,10 @@ function filesBelow(path: string): { path: string; bytes: number }[] {
   return readdirSync(path).flatMap((name) => filesBelow(join(path, name)));
 }
 
-/** The size of each part that exists, and the number of files outside the parts with a bound. */
+/**
+ * Measures the size of each part of the state directory, and counts the files outside the parts
+ * that have a bound.
+ */
 export function readDirectory(directory: string): Reading[] {
   const sizes = new Map<string, number>();
   let others = 0;

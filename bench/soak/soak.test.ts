@@ -21,7 +21,7 @@ test('a leak is found below the sawtooth of garbage collection', () => {
   assert.deepEqual([result, perHour], ['GROWING', 30]);
 });
 
-test('garbage that stays longer is no leak', () => {
+test('delayed garbage collection is not reported as a leak', () => {
   const points = hour((minute) => (minute % 5 >= (minute < 45 ? 4 : 2) ? 60 : 0));
   assert.equal(judge(points, { tolerance: 4 }).result, 'level');
 });
@@ -33,7 +33,7 @@ test('a series may grow up to its bound, and never beyond', () => {
   assert.equal(judge(spike, { tolerance: 1, bound: 59 }).result, 'OVER ITS BOUND');
 });
 
-test('a short run is not called level', () => {
+test('a run with too few samples gets no verdict on growth', () => {
   assert.equal(judge(hour(() => 1).slice(0, 11), { tolerance: 1 }).result, 'too few samples');
 });
 

@@ -15,11 +15,14 @@ export type Verdict = {
   /** The median of the last quarter. */
   readonly last: number;
   readonly peak: number;
-  /** From the third quarter to the last. */
+  /** The growth rate, from the third quarter of the run to the last. */
   readonly perHour: number;
 };
 
-/** Three to a quarter, so that one spike does not move a median. */
+/**
+ * The minimum number of samples: three per quarter of the run, so that one spike does not move a
+ * median.
+ */
 const POINTS_MIN = 12;
 
 const middleOf = (points: readonly Point[]): Point => ({

@@ -1,4 +1,6 @@
-/** A small site, and what its team and its visitors do with it all day. */
+/**
+ * The soak test's workload: a small site, with the deploys, commands and visits of an ordinary day.
+ */
 import assert from 'node:assert/strict';
 import { createInterface } from 'node:readline';
 import * as skein from '../../src/main/api.ts';
@@ -18,7 +20,7 @@ const START_MS = 600_000;
 
 const shell = (script: string): string[] => ['sh', '-c', `trap exit TERM; ${script}`];
 
-/** Compose reads `$$` as `$`. */
+/** The site's Compose services. Compose reads `$$` as `$`. */
 const site = (version: number): object => ({
   web: {
     image: 'busybox',
@@ -55,7 +57,10 @@ const VIEWS: readonly ViewQuery[] = [
 
 export type Certificate = { readonly ca: string; readonly chain: string; readonly key: string };
 
-/** For the route and the console, from an authority of the run's own. */
+/**
+ * Creates the certificate for the route and the console, signed by a CA that exists only for this
+ * run.
+ */
 export async function newCertificate(): Promise<Certificate> {
   const valid = { notBeforeMs: Date.now() - DAY_MS, notAfterMs: Date.now() + 90 * DAY_MS };
   const [keyPem, key] = await Promise.all([newKey(), newKey()]);
@@ -112,7 +117,10 @@ export class Workload {
     }
   }
 
-  /** Each job is a new service, so whatever a node keeps for a removed service adds up. */
+  /**
+   * Deploys and removes a job. Each is a new service, so any state that a node leaks for removed
+   * services accumulates.
+   */
   async #job(round: number, signal: AbortSignal): Promise<void> {
     const networks = { site: { external: true, name: 'site_default' } };
     try {
@@ -137,7 +145,7 @@ export class Workload {
     assert.deepEqual([exitCode, output], [0, 'hello']);
   }
 
-  /** In turn a search, and a `--follow` that ends at its first new line. */
+  /** Alternates between a log search and a `--follow` that ends at its first new line. */
   async #logs(round: number, signal: AbortSignal): Promise<void> {
     const query = inTurn<skein.LogQuery>(
       [
@@ -172,7 +180,7 @@ export class Workload {
     upload.end(JSON.stringify(inTurn(VIEWS, round)));
     const { status, body } = await response;
     assert.equal(status, 200);
-    // Closing the client aborts the response, after the loop has ended.
+    // Ignore the error from closing the client, which aborts the response after the loop has ended.
     const lines = createInterface({ input: body }).on('error', () => undefined);
     let hasContent = false;
     for await (const line of lines) {
@@ -194,7 +202,7 @@ export class Workload {
     assert.equal(status, 200, `${path}: ${status} ${text}`);
   }
 
-  /** A new connection, to each node and with each HTTP version in turn. */
+  /** Requests the site on a new connection, rotating over the nodes and the HTTP versions. */
   async #visit(round: number): Promise<void> {
     const { all } = this.#hosts;
     const { address } = inTurn(all, round).namespace;

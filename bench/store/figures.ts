@@ -1,8 +1,8 @@
-/** What the rounds of one scenario cost: processor time, and the longest turn of the event loop. */
+/** Records the cost of store operations: CPU time, and the longest event-loop iteration. */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Label, Session } from '../kit/bench.ts';
 
-/** What the rounds of one scenario measured, by name. */
+/** Collects the samples of one scenario's rounds, by operation and metric. */
 export class Figures {
   readonly #scenario: string;
   readonly #bySide = new Map<string, { readonly label: Label; readonly samples: number[] }>();
@@ -20,8 +20,9 @@ export class Figures {
   }
 
   /**
-   * Runs pieces of work, a turn of the event loop each; notes the processor time of all, for each
-   * thing, and of the longest. On a busy machine wall time says more about the neighbours.
+   * Runs each piece of work in its own event-loop iteration, and records the CPU time per item and
+   * that of the longest piece. It uses CPU time, because on a busy host wall time mostly measures
+   * other processes.
    */
   async measure(side: string, count: number, pieces: Iterable<() => void>): Promise<void> {
     let busyMs = 0;
@@ -39,7 +40,7 @@ export class Figures {
     this.add(side, { metric: 'turn', unit: 'ms at most' }, longestMs);
   }
 
-  /** Notes the processor time of so many calls, which are no turn of the event loop. */
+  /** Records the CPU time per call, for `count` calls that `run` makes synchronously. */
   calls(side: string, count: number, run: () => void): void {
     const cpu = process.threadCpuUsage();
     run();
@@ -47,7 +48,7 @@ export class Figures {
     this.add(side, { metric: 'cpu', unit: 'us each' }, (used.user + used.system) / count);
   }
 
-  /** As `measure`, of work that asks `defer` for each of its turns; it begins in this one. */
+  /** Like `measure`, for work that schedules each of its later steps through `defer`. */
   async measureTurns(
     side: string,
     count: number,

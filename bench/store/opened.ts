@@ -1,4 +1,6 @@
-/** A store whose log answers at once, and writes to it in pieces: a turn of the event loop each. */
+/**
+ * Opens a store with a fake raft log, and writes to it in pieces of one event-loop iteration each.
+ */
 import type { Log } from '../../src/main/cluster/store/proposals.ts';
 import { ReplicatedStore } from '../../src/main/cluster/store/store.ts';
 import type { Transaction } from '../../src/main/cluster/store/transaction.ts';
@@ -30,11 +32,11 @@ export const env = {
   newId: newId,
 };
 
-/** 25 base-36 digits; as random as a bench needs. */
+/** Returns an ID of 25 base-36 digits, random enough for a benchmark. */
 export function newId(): string {
   let id = '';
   while (id.length < 25) id += random.next().toString(36).slice(-5).padStart(5, '0');
-  // Flat, as a decoded id is.
+  // Make it a flat string, as a decoded ID is, instead of a V8 rope of concatenated parts.
   return Buffer.from(id).toString('latin1');
 }
 
@@ -67,7 +69,9 @@ export function* chunks<T>(items: readonly T[]): Generator<readonly T[]> {
   }
 }
 
-/** Writes every item, some transactions a turn, and commits them in the same turn. */
+/**
+ * Yields pieces of work that write all items. Each piece runs a few transactions and commits them.
+ */
 export function* writes<T>(
   bench: Opened,
   items: readonly T[],

@@ -1,4 +1,4 @@
-/** Look-ups in a full store, and a snapshot of it that another is made of. */
+/** Times look-ups in a full store, and taking and restoring a snapshot of it. */
 import assert from 'node:assert/strict';
 import { ReplicatedStore } from '../../src/main/cluster/store/store.ts';
 import { env, NullLog, type Opened } from './opened.ts';

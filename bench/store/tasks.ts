@@ -1,4 +1,4 @@
-/** The tasks that fill the store: of a hundred services, on a thousand nodes. */
+/** The tasks that fill the store: they belong to 100 services, and run on 1,000 nodes. */
 import type { NewTask, TaskPatch } from '../../src/main/cluster/store/transaction.ts';
 import { Task } from '../../src/shared/wire/gen/objects.ts';
 import { RestartPolicyRestartCondition, TaskState } from '../../src/shared/wire/gen/types.ts';

@@ -21,7 +21,8 @@ export function limitCpu(pid: number, percent: number): Disposable {
     mkdirSync(limited);
     undo.add('remove the cgroup', () => {
       if (existsSync(`/proc/${pid}`)) moveTo(join(ROOT, original));
-      // After Ctrl-C the process is exiting, and its threads stay in the cgroup for a moment.
+      // Retry the removal: after Ctrl-C the process is exiting, and its threads stay in the cgroup
+      // for a moment.
       run('timeout', '10', 'sh', '-c', 'until rmdir "$0"; do sleep 0.1; done', limited);
     });
     const quotaFile = join(limited, IS_V1 ? 'cpu.cfs_quota_us' : 'cpu.max');

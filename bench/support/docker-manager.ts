@@ -35,7 +35,7 @@ export class DockerManager implements Subject {
     this.membership = { by: 'token', token };
   }
 
-  /** Makes a swarm of `engine`, whose tasks are for workers alone. */
+  /** Initializes a swarm on `engine` and drains its manager, so that only workers get tasks. */
   static async init(engine: DockerEngine, host: string): Promise<DockerManager> {
     const address = `${host}:${PORT}`;
     const call = caller(engine.socketPath);
@@ -69,7 +69,7 @@ export class DockerManager implements Subject {
       Ingress: ingress,
       IPAM: { Config: ipam?.configs.map(({ subnet }) => ({ Subnet: subnet })) },
     };
-    // The engine removes its own part of the ingress network in the background.
+    // Retry, because the engine removes its part of the old ingress network in the background.
     const create = () => this.#call<{ readonly Id: string }>('POST', '/networks/create', body);
     return (await until(`Docker creates the network ${annotations.name}`, 30_000, create)).Id;
   }
@@ -110,7 +110,9 @@ export class DockerManager implements Subject {
   }
 }
 
-/** Calls the engine's API. The answer is as the API of this version promises it. */
+/**
+ * Calls the engine's API. The response is not validated: it is trusted to match this API version.
+ */
 const caller =
   (socketPath: string) =>
   <T>(method: string, path: string, body?: object): Promise<T> =>

@@ -1,7 +1,7 @@
 /**
- * The floor: a manager that is no manager. It takes the same connections and answers the same calls
- * with Node's own HTTP/2 server, and does nothing else: no store, no log, no decisions, not even
- * gRPC's library. When told to, it hands each node its share of tasks that it makes up.
+ * The *floor*: a minimal fake manager, as a lower bound for the cost of the protocol. It accepts
+ * the same connections and answers the same calls with Node's own HTTP/2 server, and has no store,
+ * raft log, scheduler or gRPC library. On command, it assigns each node its share of made-up tasks.
  */
 import { createSecureServer, type IncomingHttpHeaders, type ServerHttp2Stream } from 'node:http2';
 import {
@@ -29,7 +29,10 @@ const SESSION = frame(SessionMessage.encode(SessionMessage.create({ sessionId: '
 const nodes: ServerHttp2Stream[] = [];
 let made = 0;
 
-/** A stock task is about this long. */
+/**
+ * Encodes an assignments message with `count` made-up tasks, each about the size of an ordinary
+ * one.
+ */
 function share(type: AssignmentsMessageType, count: number): Buffer {
   const changes = Array.from({ length: count }, () => {
     const id = `floor${(made += 1).toString(36).padStart(20, '0')}`;
@@ -69,7 +72,7 @@ function listen({ host, credentials }: Extract<FloorOrder, { t: 'listen' }>): vo
   const { certificatePem: cert, keyPem: key, rootPem: ca } = credentials;
   const server = createSecureServer({ cert, key, ca, requestCert: true });
   server.on('stream', (stream: ServerHttp2Stream, headers: IncomingHttpHeaders) => {
-    stream.on('error', () => undefined); // the crowd cuts its connections when it leaves
+    stream.on('error', () => undefined); // simulated workers drop their connections
     const method = headers[':path']?.slice(headers[':path'].lastIndexOf('/') + 1);
     if (method === 'UpdateTaskStatus') unary(stream, NOTHING);
     else if (method === 'Heartbeat') unary(stream, PERIOD);

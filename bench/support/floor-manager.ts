@@ -1,4 +1,7 @@
-/** The empty manager (`floor-main.ts`) in a process of its own: what Node itself takes for the calls. */
+/**
+ * Runs the minimal fake manager (`floor-main.ts`) in its own process, to measure what Node itself
+ * needs for the calls.
+ */
 import { type ChildProcess, fork } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { foundCluster } from '../../src/main/cluster/ca/bootstrap.ts';
@@ -28,7 +31,10 @@ const forget = {
 export const newIdentity = async (): Promise<SecurityContext> =>
   (await foundCluster(forget, realEnv)).security;
 
-/** It has no store: its tasks run when it has acknowledged the last report. */
+/**
+ * The fake manager has no store: its tasks count as running once it has acknowledged the last
+ * report.
+ */
 export class FloorManager implements Subject {
   readonly name = 'floor';
   readonly stat: ProcessStat;

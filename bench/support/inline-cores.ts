@@ -11,7 +11,10 @@ import type { FromPlacement, ToPlacement } from '../../src/shared/lanes/placemen
 import { Allocator } from '../../src/workers/allocator/core/allocator.ts';
 import { Turns } from '../../src/workers/placement/turns.ts';
 
-/** Appends its answers, and returns when to be called again even without messages. */
+/**
+ * A thread's logic: it appends its replies to `answers`, and returns when to be called again even
+ * without messages.
+ */
 type Core<Out, In> = (messages: readonly Out[], answers: In[]) => number | undefined;
 
 const IDENTITY = { index: 0, generation: 1 } as const;
@@ -80,7 +83,7 @@ export class ThreadSharing implements Controller {
   };
 
   onChanges(): void {
-    // There is no thread to move.
+    // Nothing to do, since placement and the allocator have no threads here.
   }
 
   // oxlint-disable-next-line require-yield -- it writes nothing

@@ -1,12 +1,15 @@
-/** What a profiled process did in its longest turns, from its CPU profile and its probe's turns. */
+/**
+ * Shows what a profiled manager did in its longest event-loop iterations (*turns*), from its CPU
+ * profile and the probe's timings.
+ */
 import { readFileSync, readdirSync, statSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import type { Turn } from './turns.ts';
 
-/** Written into the folder of the profiles. */
+/** The file with the probe's longest turns, in the directory of the CPU profiles. */
 export const TURNS_FILE = 'turns.json';
 
-/** Of V8's format what is needed here; times are in microseconds. */
+/** The fields of V8's CPU profile format that are used here. Times are in microseconds. */
 type Profile = {
   readonly startTime: number;
   readonly nodes: readonly ProfileNode[];
@@ -19,7 +22,7 @@ type ProfileNode = {
   readonly children?: readonly number[];
 };
 
-/** Turns that are told, and functions of each. */
+/** How many of the longest turns are printed, and how many functions for each. */
 const REPORTED = { turns: 5, functions: 16 } as const;
 
 function read(file: string): Profile {
@@ -27,7 +30,7 @@ function read(file: string): Profile {
   return JSON.parse(readFileSync(file, 'utf8')) as Profile;
 }
 
-/** The main thread's: it ran longest, so its profile is the largest. */
+/** Reads the main thread's profile. That thread ran longest, so its file is the largest. */
 function mainProfile(folder: string): Profile {
   const files = readdirSync(folder).filter((name) => name.endsWith('.cpuprofile'));
   const [largest = ''] = files
@@ -40,14 +43,15 @@ const nameOf = ({ callFrame: { functionName, url } }: ProfileNode): string =>
   `${functionName === '' ? '(anonymous)' : functionName} ${basename(url)}`;
 
 /**
- * V8 calls the thread idle for as long as the event loop polls, whatever native code runs in it: sockets,
- * TLS, HTTP/2's frames. What of it is more than the loop waited is that code's.
+ * V8 labels the thread idle during the event loop's whole poll phase, even while native code runs
+ * there for sockets, TLS and HTTP/2. The part of that time in which the loop was not waiting is
+ * attributed to `POLLING`.
  */
 const IDLE = '(idle)';
 const POLLING = '(native code of the poll phase)';
 
 type Within = {
-  /** The turn's time, without its waiting. */
+  /** The turn's duration, without its idle time. */
   readonly allMs: number;
   /** Milliseconds of each function, callees included. */
   readonly byName: Map<string, number>;
@@ -100,7 +104,10 @@ export function writeTimedProfile(
   return file;
 }
 
-/** Lines that tell of each of the longest turns which functions it was in, callees included. */
+/**
+ * Yields a report of the functions in which each of the longest turns spent its time, callees
+ * included.
+ */
 export function* longTurns(folder: string): Generator<string> {
   const profile = mainProfile(folder);
   // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- written by the probe

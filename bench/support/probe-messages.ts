@@ -1,15 +1,15 @@
-/** What the probe in a measured Skein manager is asked, and what it answers. */
+/** The messages between a benchmark and the probe (`probe.ts`) inside a measured Skein manager. */
 import type { TaskState } from '../../src/shared/wire/gen/types.ts';
 import type { TurnsReading } from './turns.ts';
 
 export type ToProbe =
   | { readonly t: 'reset'; readonly since: 'now' | 'service' }
-  /** Costs the process next to nothing. */
+  /** Asks only for the task counts, which costs the manager almost nothing. */
   | { readonly t: 'count' }
-  /** Sorts all times. */
+  /** Asks for all readings, which sorts the recorded times. */
   | { readonly t: 'read' };
 
-/** When the first, middle, 99th-percentile and last task got there, in milliseconds. */
+/** When the first, median, 99th-percentile and last task reached a state, in milliseconds. */
 export type Spread = {
   readonly count: number;
   readonly firstMs: number;
@@ -18,10 +18,10 @@ export type Spread = {
   readonly lastMs: number;
 };
 
-/** Tasks now. */
+/** The current numbers of running and stored tasks. */
 export type TaskCounts = { readonly running: number; readonly stored: number };
 
-/** What the protocol has cost the manager. */
+/** Counts of the writes and calls that the manager has handled. */
 export type Work = {
   taskWrites: number;
   statusCalls: number;
@@ -31,17 +31,17 @@ export type Work = {
   confirmations: number;
 };
 
-/** Counters since the last reset, but for `tasks` and `readyNodes`. */
+/** Counters since the last reset, except `tasks` and `readyNodes`, which are current values. */
 export type ProbeReading = {
   readonly readyNodes: number;
   readonly tasks: TaskCounts;
   readonly work: Work;
-  /** Commits of tasks that were made. */
+  /** When the creation of each task was committed. */
   readonly created: Spread;
-  /** Commits of tasks that were assigned, and of tasks seen running. */
+  /** When the tasks were committed as ASSIGNED, and as RUNNING. */
   readonly assigned: Spread;
   readonly running: Spread;
-  /** As the two before, each task's time counted from its own creation. */
+  /** Like `assigned` and `running`, but measured from each task's own creation. */
   readonly assignedAfter: Spread;
   readonly runningAfter: Spread;
   readonly log: { readonly entries: number; readonly bytes: number; readonly writes: number };

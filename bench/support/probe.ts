@@ -1,7 +1,8 @@
 /**
- * Loaded before a real `skein manager`, this watches it from inside: what the store commits and when,
- * what goes into the log, and how long the main thread's turns are. It answers over the process's IPC
- * channel and changes nothing. A manager of another checkout gets this probe too, so that both pay the same for it.
+ * A probe that is preloaded into a real `skein manager`. It records what the store commits and
+ * when, what is written to the raft log, and how long the main thread's event-loop iterations
+ * (*turns*) are. It answers over the process's IPC channel and changes nothing. A manager of
+ * another checkout gets this same probe, so that both have the same overhead.
  */
 import assert from 'node:assert/strict';
 import { existsSync, writeFileSync } from 'node:fs';
@@ -18,10 +19,10 @@ import { NodeStatusState, TaskState } from '../../src/shared/wire/gen/types.ts';
 import type { ProbeReading, Spread, TaskCounts, ToProbe, Work } from './probe-messages.ts';
 import { type Turn, Turns } from './turns.ts';
 
-/** Whether turns and the stages of tasks are timed. */
+/** Whether the probe also times event-loop iterations, and each task's creation and assignment. */
 const IS_DETAILED = process.env['SKEIN_BENCH_WATCH_TURNS'] !== 'no';
 
-/** Times, each with how many tasks it was the time of. */
+/** A histogram of task latencies, in whole milliseconds. */
 class Times {
   readonly #byMs = new Map<number, number>();
   #count = 0;
@@ -69,14 +70,19 @@ class Probe {
   #sinceMs = Date.now();
   #sinceService = false;
   #runningNow = 0;
-  /** The longest turns of all readings, by their beginnings; those between two windows are left out. */
+  /**
+   * The longest event-loop iterations of all readings, keyed by start time. Those between two
+   * measurements are left out.
+   */
   readonly longestTurns = new Map<number, Turn>();
 
   watchTurns(): void {
     this.#turns.watch();
   }
 
-  /** What is there already, of a manager that was started again, counts as it stands. */
+  /**
+   * Attaches to the store, and counts the tasks that a restarted manager already has as running.
+   */
   watch(store: ReplicatedStore): void {
     this.#store = store;
     store.view((view) => {
@@ -175,7 +181,7 @@ class Probe {
   }
 }
 
-/** Puts another function in the place of a method. */
+/** Replaces a method with a wrapper that `by` builds from the original. */
 function replace<K extends string, F>(
   prototype: Record<K, F>,
   method: K,
@@ -227,7 +233,7 @@ async function install(): Promise<void> {
   await countCalls(probe);
   if (IS_DETAILED) probe.watchTurns();
   const watched = new WeakSet<ReplicatedStore>();
-  // Whoever first watches the store brings it here.
+  // The probe gets hold of the store by intercepting the first call of its `watch`.
   type Watch = ReplicatedStore['watch'];
   const watchToo = (original: Watch): Watch =>
     function watch(this: ReplicatedStore, listener, interest): () => void {

@@ -1,4 +1,6 @@
-/** What the kernel knows of a process: its processor time and memory. A node's figures include its traffic processes. */
+/**
+ * Reads a process's CPU time and memory from /proc. A node's figures include its traffic processes.
+ */
 import assert from 'node:assert/strict';
 import { existsSync, readFileSync, readdirSync, writeFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -6,12 +8,12 @@ import { isTrafficProcess, readProcessFile } from '../../src/main/network/traffi
 import { clockMs } from '../crowd/messages.ts';
 import { sum } from '../kit/stats.ts';
 
-/** Linux counts processor time in these. */
+/** The unit of the CPU times in /proc (USER_HZ). */
 const TICKS_PER_SECOND = 100;
 
 /** User and system seconds in a `stat` file. */
 function seconds(stat: string): number {
-  // The name of the process may hold spaces and stands in brackets.
+  // The process name is in parentheses and may contain spaces, so split only what follows it.
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
   return (Number(fields[11]) + Number(fields[12])) / TICKS_PER_SECOND;
 }
@@ -25,9 +27,9 @@ const THREAD_NAMES: Readonly<Record<string, string>> = {
 };
 
 export type Usage = {
-  /** By thread ID. */
+  /** The name and CPU time of each thread, by thread ID. */
   readonly threads: ReadonlyMap<string, ThreadUsage>;
-  /** Including threads that have ended, in steps of 10 ms. */
+  /** The total CPU time, including threads that have ended, with a resolution of 10 ms. */
   readonly cpuMs: number;
   readonly writtenBytes: number;
 };
@@ -51,7 +53,8 @@ export function cpuByThread(before: Usage, after: Usage): ReadonlyMap<string, nu
     used.set(name, (used.get(name) ?? 0) + ms);
     unexplainedMs -= ms;
   }
-  // User and system time are each rounded to a tick.
+  // Attribute the rest to threads that have ended, unless rounding explains it: user and system
+  // time are each rounded to a tick.
   if (unexplainedMs > 2000 / TICKS_PER_SECOND) used.set('ended', unexplainedMs);
   return used;
 }
@@ -75,7 +78,7 @@ export function bytesOf(pids: readonly number[], file: string, field: string): n
 export class ProcessStat {
   readonly pid: number;
   readonly #folder: string;
-  /** What it uses at most when it has nothing to do, in cores. */
+  /** The most CPU, in cores, that the process uses while it is idle. */
   idleCores = IDLE_CORES;
 
   constructor(pid: number | undefined) {
@@ -104,7 +107,7 @@ export class ProcessStat {
         const [ranNs = 0] = read('schedstat').split(' ').map(Number);
         threads.set(id, { name: THREAD_NAMES[name] ?? name, cpuMs: ranNs / 1e6 });
       } catch (error) {
-        // A thread may end at any time.
+        // Ignore the error if the thread has ended meanwhile.
         if (existsSync(`/proc/${id}`)) throw error;
       }
     }
@@ -112,7 +115,7 @@ export class ProcessStat {
     return { threads, cpuMs: this.cpuSeconds() * 1000, writtenBytes: Number(written) };
   }
 
-  /** The IDs of the threads, or the descriptors. */
+  /** Lists the thread IDs or the file descriptors of the processes. */
   list(directory: 'task' | 'fd'): string[] {
     return this.pids.flatMap((pid) => readdirSync(`/proc/${pid}/${directory}`));
   }
@@ -142,31 +145,39 @@ export class ProcessStat {
     writeFileSync(`${this.#folder}/clear_refs`, '5');
   }
 
-  /** Without the executable, which they share with the daemon. */
+  /**
+   * The traffic processes' anonymous memory. It excludes the executable, which they share with the
+   * daemon.
+   */
   #trafficBytes(): number {
     return bytesOf(trafficChildren(this.pid), 'status', 'RssAnon');
   }
 }
 
 const WINDOW_MS = 500;
-/** So many windows in a row with no more than idle work are rest. */
+/** A process counts as idle after this many consecutive sampling windows with only idle CPU use. */
 const QUIET_WINDOWS = 2;
-/** A manager with a few sessions and nothing to do stays below this; in cores. */
+/** The default idle threshold, in cores. An idle manager with a few sessions stays below it. */
 const IDLE_CORES = 0.1;
-/** Windows that are alike: what a process does in them is what it does when idle. */
+/**
+ * `learnIdle` takes this many consecutive windows with similar CPU use as the process's idle level.
+ */
 const ALIKE_WINDOWS = 6;
-/** How far they may be apart, in cores, and what may come on top of the busiest of them. */
+/**
+ * How much those windows may differ, in cores, and the margin that is applied to the busiest of
+ * them.
+ */
 const ALIKE_CORES = 0.1;
 const ABOVE_IDLE = 1.2;
 
 export type Rest = {
-  /** When it was at rest first, by `clockMs`. */
+  /** When the process became idle, as a time of `clockMs`. */
   readonly atMs: number;
   /** CPU seconds that it had used by then. */
   readonly cpuSeconds: number;
 };
 
-/** Cores used in one window after the other. */
+/** Yields the process's CPU use, in cores, for each consecutive sampling window. */
 async function* windows(
   stat: ProcessStat,
   timeoutMs: number,
@@ -183,7 +194,10 @@ async function* windows(
   }
 }
 
-/** Learns what the process uses when it has nothing to do: its sessions' heartbeats, or a profiler. */
+/**
+ * Measures the process's idle CPU use, such as for heartbeats or a profiler, and sets `idleCores`
+ * from it.
+ */
 export async function learnIdle(stat: ProcessStat, timeoutMs = 60_000): Promise<void> {
   let last: number[] = [];
   for await (const { cores } of windows(stat, timeoutMs)) {
@@ -195,7 +209,7 @@ export async function learnIdle(stat: ProcessStat, timeoutMs = 60_000): Promise<
   }
 }
 
-/** Resolves once the process works no more than it does when idle. */
+/** Resolves once the process uses no more CPU than it does when idle. */
 export async function untilAtRest(stat: ProcessStat, timeoutMs = 600_000): Promise<Rest> {
   let rest: Rest = { atMs: clockMs(), cpuSeconds: stat.cpuSeconds() };
   let quiet = 0;

@@ -8,10 +8,15 @@ import { missingCommands, run } from '../../test/support/run.ts';
 import { Undo } from '../../test/support/undo.ts';
 import { CannotRun } from '../kit/cannot-run.ts';
 
-/** Each is one file that needs nothing else from its package. */
+/**
+ * The versions to install. Each program is a single file that needs nothing else from its package.
+ */
 const VERSIONS = { caddy: CADDY.version, nomad: '1.11.3', traefik: '3.7.1' } as const;
 
-/** An interrupted installation leaves nothing under the final name. */
+/**
+ * Installs into a temporary directory and renames it, so that an interrupted installation leaves
+ * nothing under the final name.
+ */
 function install(name: string, version: string, directory: string): void {
   using undo = new Undo();
   mkdirSync(TEST_CACHE, { recursive: true });

@@ -27,9 +27,9 @@ const COMMAND_MS = 900_000;
 export type SkeinOptions = {
   /** An existing folder on the disk to be measured. */
   readonly directory: string;
-  /** Where it listens. */
+  /** The IP address on which the manager listens. */
   readonly host: string;
-  /** 0 takes a free one. */
+  /** The manager's port; 0 picks a free one. */
   readonly port: number;
   readonly undo: Undo;
   /** Another checkout, with its packages installed, whose manager runs instead of this one's. */
@@ -39,11 +39,14 @@ export type SkeinOptions = {
   /** The leader of the cluster to join. Default: a new cluster. */
   readonly joins?: SkeinManager;
   readonly flags?: readonly string[];
-  /** Stands before the command, such as `nsenter --net=…`. */
+  /** A command prefix, such as `nsenter --net=…`. */
   readonly prefix?: readonly string[] | undefined;
   /** Writes CPU profiles of its threads into this folder when it ends. */
   readonly profile?: string | undefined;
-  /** Whether its turns and the stages of its tasks are timed, which costs it some 3 % of its main thread; yes unless given. */
+  /**
+   * Whether event-loop iterations and task state changes are timed, which costs the main thread
+   * some 3 %. Default: true.
+   */
   readonly watchTurns?: boolean;
   /** Workers are asked for a heartbeat this often. */
   readonly heartbeatMs?: number | undefined;
@@ -77,7 +80,7 @@ export class SkeinManager implements Subject {
     this.#swarm = swarm;
   }
 
-  /** Resolves when it leads, or has joined. */
+  /** Starts a manager, and resolves when it is the leader or has joined. */
   static async start(options: SkeinOptions): Promise<SkeinManager> {
     const { directory, host, port, undo, prefix = [], profile, heartbeatMs } = options;
     const { watchTurns = true, checkout = CHECKOUT, joins } = options;
@@ -96,7 +99,7 @@ export class SkeinManager implements Subject {
       `--listen-remote-api=${host}:${port}`,
       `--listen-control-api=${socket}`,
       '--executor=none',
-      // Keeps it away from an engine that the machine may have.
+      // Keeps the manager away from any Docker Engine on this host.
       `--engine-addr=${join(directory, 'no-engine.sock')}`,
       '--availability=drain',
       // It opens no published port on this host, and probes no address that a simulated worker names.
@@ -109,7 +112,8 @@ export class SkeinManager implements Subject {
     const logFile = join(directory, 'manager.log');
     const log = openSync(logFile, 'a');
     const stdio = ['ignore', log, log, 'ipc'] as const;
-    // What the probe loads, before the command can say where the compile cache is, is none of its cost.
+    // Set the compile cache here, because the probe loads modules before the command can enable it,
+    // and compiling them must not count as the manager's cost.
     const cached = {
       NODE_COMPILE_CACHE: join(tmpdir(), 'node-compile-cache'),
       SKEIN_BENCH_CHECKOUT: resolvePath(checkout),
@@ -164,7 +168,8 @@ export class SkeinManager implements Subject {
   }
 
   async #managers(): Promise<ManagerStatus[]> {
-    // A leader writes the awaited nodes that a client reads, so the workers are left out.
+    // List only managers: reading a worker that the leader still awaits would make the leader write
+    // that node.
     const filters = { roles: [NodeRole.MANAGER] };
     const { nodes } = await this.#swarm.control.ListNodes({ filters });
     return nodes.flatMap(({ managerStatus }) => managerStatus ?? []);
@@ -223,7 +228,7 @@ export class SkeinManager implements Subject {
   async setAvailability(hostname: string, availability: NodeSpecAvailability): Promise<void> {
     const { nodes } = await this.#swarm.control.ListNodes({ filters: { names: [hostname] } });
     const { id } = nodes[0] ?? assert.fail(`there is no node ${hostname}`);
-    // The leader may write the node at the same time.
+    // Retry on a version conflict, because the leader may write the node at the same time.
     await until(`node ${hostname} is updated`, START_MS, async () => {
       await this.#swarm.updateNode(id, (spec) => ({ ...spec, availability }));
       return true;
@@ -253,14 +258,17 @@ export class SkeinManager implements Subject {
     return answer;
   }
 
-  /** Tasks of all services that run, and all that are stored. */
+  /** The numbers of running and of stored tasks, over all services. */
   async counts(): Promise<TaskCounts> {
     const answer = await this.#ask({ t: 'count' });
     assert('stored' in answer);
     return answer;
   }
 
-  /** Counts from zero; latencies of tasks count from now, or from when their service was created. */
+  /**
+   * Resets the probe's counters. Task latencies then count from now, or from the creation of their
+   * service.
+   */
   async reset(since: 'now' | 'service'): Promise<void> {
     await this.#ask({ t: 'reset', since });
     this.stat.resetPeak();
@@ -278,7 +286,10 @@ export class SkeinManager implements Subject {
     });
   }
 
-  /** Ends it cleanly, so that profiles are written; or at once, as a crash would. */
+  /**
+   * Stops the manager: gracefully with SIGTERM, which writes profiles, or as in a crash with
+   * SIGKILL.
+   */
   async stop(signal: 'SIGTERM' | 'SIGKILL' = 'SIGTERM'): Promise<void> {
     if (!isAlive(this.#child.pid ?? -1)) return;
     const ended = new Promise((resolve) => this.#child.once('exit', resolve));

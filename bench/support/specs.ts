@@ -8,7 +8,7 @@ import { RestartPolicyRestartCondition } from '../../src/shared/wire/gen/types.t
 export type ServiceShape = {
   readonly name: string;
   readonly replicas: number;
-  /** Another value is another version of the service. */
+  /** Changing this number changes the task spec, and so causes a rolling update. */
   readonly version?: number;
   /** Tasks that an update replaces at a time. Default: a tenth. */
   readonly parallelism?: number | undefined;
@@ -26,7 +26,7 @@ const NO_DELAY = { seconds: 0, nanos: 0 };
 /** A rolling update replaces a service's tasks in this many batches. */
 const UPDATE_BATCHES = 10;
 
-/** Docker's default subnets hold 253 tasks each, these 262,000. */
+/** Large subnets: Docker's default ones hold 253 tasks each, and these 262,000. */
 export const INGRESS = NetworkSpec.create({
   annotations: { name: 'ingress' },
   driverConfig: { name: 'overlay' },

@@ -1,4 +1,4 @@
-/** A manager that is measured, whoever made it. */
+/** The interface of a measured manager, whether Skein's, Docker's or the minimal fake one. */
 import type { NetworkSpec } from '../../src/shared/wire/gen/specs.ts';
 import type { Membership } from '../crowd/messages.ts';
 import type { ProcessStat } from './process-stat.ts';
@@ -10,7 +10,10 @@ export type Subject = {
   /** `host:port` for workers. */
   readonly address: string;
   readonly membership: Membership;
-  /** Resolves with its ID. A new ingress network replaces the cluster's first one. */
+  /**
+   * Creates a network, and resolves with its ID. A new ingress network replaces the cluster's first
+   * one.
+   */
   createNetwork(spec: NetworkSpec): Promise<string>;
   /** Creates a service; resolves with its id when the manager has answered. */
   create(shape: ServiceShape): Promise<string>;

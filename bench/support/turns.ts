@@ -1,20 +1,19 @@
 /**
- * How long the turns of this thread's event loop are: by the wall, and by the processor time that the
- * thread got. The first counts whatever else the machine did meanwhile, the second only what the
- * thread did itself.
+ * Measures this thread's event-loop iterations (*turns*), in wall time and in thread CPU time. Wall
+ * time includes whatever else the host did meanwhile; CPU time only the thread's own work.
  *
- * It looks once in each turn, in the check phase, and keeps the loop neither alive nor awake.
+ * It samples once per turn, in the check phase, and neither keeps the loop alive nor wakes it.
  */
 import { createHistogram, performance, PerformanceObserver } from 'node:perf_hooks';
 import { clockMs } from '../crowd/messages.ts';
 
 export type Turn = {
-  /** From one look to the next, by `clockMs`. */
+  /** The turn's start and end: two consecutive samples, as times of `clockMs`. */
   readonly fromMs: number;
   readonly toMs: number;
-  /** For how much of that the loop had nothing to do. */
+  /** How long the event loop was idle during the turn. */
   readonly idleMs: number;
-  /** For how much of that the collector stopped the thread. */
+  /** How long garbage collection paused the thread during the turn. */
   readonly gcMs: number;
   readonly cpuMs: number;
 };
@@ -22,27 +21,29 @@ export type Turn = {
 export type TurnsReading = {
   readonly turns: number;
   readonly longestMs: number;
-  /** By processor time, as `p99Ms`. */
+  /** The longest turn and the 99th percentile, by CPU time. */
   readonly longestCpuMs: number;
   readonly p99CpuMs: number;
-  /** Of all time that the thread worked, the share that went into turns above 10 ms of processor time. */
+  /** The fraction of the thread's CPU time that was spent in turns of more than 10 ms. */
   readonly longShare: number;
-  /** All stops of the collector together, and the longest one. */
+  /** The total of all garbage collection pauses, and the longest one. */
   readonly gcMs: number;
   readonly longestGcMs: number;
 };
 
-/** A turn of more processor time than this is long: the house's own bound. */
+/**
+ * A turn with more CPU time than this counts as long. It is the limit that Skein's design aims for.
+ */
 const LONG_MS = 10;
-/** So many of the longest turns are kept. */
+/** How many of the longest turns are kept. */
 const KEPT = 20;
-/** Stops of the collector below this are not told of a turn. */
+/** Shorter garbage collection pauses are not attributed to a turn. */
 const STOP_MS = 1;
 
 export class Turns {
   #longest: Omit<Turn, 'gcMs'>[] = [];
   #stops: { readonly atMs: number; readonly ms: number }[] = [];
-  /** Microseconds of processor time. */
+  /** A histogram of the turns' CPU times, in microseconds. */
   readonly #times = createHistogram();
   #longestMs = 0;
   #cpuMs = 0;
@@ -51,7 +52,7 @@ export class Turns {
   #longestGcMs = 0;
   #last = { cpu: process.threadCpuUsage(), idleMs: 0, atMs: clockMs() };
 
-  /** Begins to look. That costs each turn a little, so nothing does unless it is asked to. */
+  /** Starts sampling. That adds a small cost to each turn, so it is off by default. */
   watch(): void {
     const startMs = clockMs() - performance.now();
     const gc = new PerformanceObserver((list) => {
@@ -67,7 +68,7 @@ export class Turns {
   }
 
   #watchNext(): void {
-    // One that is not referenced runs when a turn comes, and brings none about.
+    // An unreferenced immediate runs in the next turn, but does not cause one.
     setImmediate(() => {
       this.#check();
       this.#watchNext();
@@ -96,12 +97,15 @@ export class Turns {
     this.#longest = [...this.#longest, turn].toSorted((a, b) => b.cpuMs - a.cpuMs).slice(0, KEPT);
   }
 
-  /** The longest ones by processor time, the longest first. */
+  /** The longest turns by CPU time, longest first. */
   get longest(): readonly Turn[] {
     return this.#longest.map((turn) => ({ ...turn, gcMs: this.#gcMsWithin(turn) }));
   }
 
-  /** The observer hears of a stop in a later turn. */
+  /**
+   * The garbage collection pauses within a turn. They are matched afterwards, because the observer
+   * reports them in a later turn.
+   */
   #gcMsWithin({ fromMs, toMs }: Omit<Turn, 'gcMs'>): number {
     const within = this.#stops.filter(({ atMs }) => atMs >= fromMs && atMs < toMs);
     return within.reduce((sum, { ms }) => sum + ms, 0);
@@ -119,7 +123,7 @@ export class Turns {
     };
   }
 
-  /** Begins a new window. */
+  /** Clears all readings, to start a new measurement. */
   reset(): void {
     this.#longest = [];
     this.#stops = [];

@@ -18,7 +18,7 @@ const checks =
   (): void =>
     check(workers, { running: 4, isEven: true }, true);
 
-test('a round counts only if all tasks run, are spread, have own addresses and are in the feed', () => {
+test('a round is valid only if all tasks run, are spread evenly, have unique addresses and appear in the network feed', () => {
   checks(worker([1, 2], [1, 2, 3, 4]), worker([3, 4]))();
   assert.throws(checks(worker([1, 2]), worker([3])), /running tasks/);
   assert.throws(checks(worker([1, 2, 3]), worker([4])), /not spread evenly/);

@@ -28,7 +28,8 @@ export function check(
   }
   const all = workers.flatMap(({ addresses }) => addresses);
   const unique = new Set(all.map(({ address }) => address)).size;
-  // One on the stack's network, and for a published port one on the ingress network.
+  // Each task has an address on the stack's network and, with a published port, one on the ingress
+  // network.
   const perTask = hasManyNetworks ? 1 : 2;
   const wanted = hasNetwork ? perTask * running : 0;
   assert.deepEqual([all.length, unique], [wanted, wanted], 'addresses, and unique ones');

@@ -1,4 +1,4 @@
-/** The figures of one manager's rounds of one shape. */
+/** Records the figures of one manager's rounds of one workload (a *shape*). */
 import { type Stream, STREAMS, type Traffic } from '../crowd/messages.ts';
 import type { Label, Session } from '../kit/bench.ts';
 import { goalOf } from '../kit/goals.ts';
@@ -7,7 +7,7 @@ import type { ProbeReading, Spread } from '../support/probe-messages.ts';
 import type { Measured } from './measure.ts';
 
 const FEEDS = STREAMS.slice(STREAMS.indexOf('networks'));
-/** Threads and streams with less of the total are not listed. */
+/** Threads and streams with less than this share of the total are not listed. */
 const SHARE_MIN = 0.005;
 
 const bytesOf = ({ bytes }: Traffic, streams: readonly Stream[]): number =>
@@ -43,7 +43,7 @@ const WORK: readonly Figure[] = [
 
 type Cpu = Pick<Measured, 'threadsMs' | 'cpuMs'>;
 
-/** The threads that did a share of the work, the busiest first. */
+/** The names of the threads that did a notable share of the work, busiest first. */
 export const threadsOf = (rounds: readonly Cpu[]): readonly string[] => {
   const totalOf = (name: string): number => sum(rounds.map((m) => m.threadsMs.get(name) ?? 0));
   return [...new Set(rounds.flatMap(({ threadsMs }) => [...threadsMs.keys()]))]
@@ -62,7 +62,10 @@ const byThread = (rounds: readonly Measured[]): readonly Figure[] => [
 const most = ({ traffic }: Measured, streams: readonly Stream[]): number =>
   Math.max(...traffic.map((worker) => bytesOf(worker, streams)));
 
-/** Of a single task's change, the bytes to the worker that got the most. */
+/**
+ * The bytes sent per stream: in total or, if only one task changed, to the worker that got the
+ * most.
+ */
 function byStream(rounds: readonly Measured[], isSingle: boolean): readonly Figure[] {
   const isUsed = (stream: Stream): boolean =>
     rounds.some((m) => sentBytes(m, [stream]) > (isSingle ? 0 : SHARE_MIN * sentBytes(m)));

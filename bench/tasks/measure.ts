@@ -13,14 +13,17 @@ import type { Side } from './sides.ts';
 
 export const TIMEOUT_MS = 900_000;
 const ASK_PERIOD_MS = 10;
-/** A feed may gather changes for longer than the manager has to be quiet. */
+/**
+ * How long the result check is retried: a feed may batch changes for longer than it takes the
+ * manager to count as idle.
+ */
 const CHECK_MS = 20_000;
 
 export type Timed = {
   readonly shape: string;
-  /** The tasks that the work is about. */
+  /** The number of tasks that the work affects. */
   readonly tasks: number;
-  /** How many times in a row it is done, each with its share of them. */
+  /** How many times in a row the work is done, each time with its share of the tasks. */
   readonly times?: number;
   /** Whether a task's latency counts from the creation of its service. */
   readonly sinceService?: boolean;
@@ -28,14 +31,14 @@ export type Timed = {
 };
 
 export type Measured = Pick<Required<Timed>, 'shape' | 'tasks' | 'times'> & {
-  /** By `clockMs`: when the work began, and when the manager was seen to be at rest. */
+  /** When the work began, and when the manager was seen to be idle, as times of `clockMs`. */
   readonly fromMs: number;
   readonly toMs: number;
-  /** Until the manager's own store has the result. */
+  /** The time until the manager's own store has the result. */
   readonly wallMs: number;
-  /** Until, in addition, the last message has reached its worker. */
+  /** The time until the last message has also reached its worker. */
   readonly deliveredMs: number;
-  /** Of all managers of the cluster, until `toMs`. */
+  /** The CPU time of all the cluster's managers, until `toMs`. */
   readonly cpuMs: number;
   readonly threadsMs: ReadonlyMap<string, number>;
   readonly writtenBytes: number;
@@ -43,15 +46,20 @@ export type Measured = Pick<Required<Timed>, 'shape' | 'tasks' | 'times'> & {
   readonly peakBytes: number;
   readonly crowdCpuMs: number;
   readonly crowdPeakBytes: number;
-  /** Status reports that the manager answered, one or many in a call. */
+  /**
+   * The number of status report calls that the manager answered. A call may carry many statuses.
+   */
   readonly calls: number;
-  /** Only of Skein's manager. */
+  /** The probe's counts of writes and calls; only for Skein's manager. */
   readonly work: Work | undefined;
-  /** From inside Skein's manager, in a plan with details. */
+  /** The probe's detailed reading; only for Skein's manager, and only if the plan has `detail`. */
   readonly reading: ProbeReading | undefined;
 };
 
-/** Pauses for as long as the last answer took, so that questions take at most half of a core. */
+/**
+ * Polls until `ask` returns true. Each pause is at least as long as the last query, so that polling
+ * takes at most half a core.
+ */
 export async function poll(what: string, ask: () => Promise<boolean>): Promise<void> {
   const deadlineMs = clockMs() + TIMEOUT_MS;
   for (;;) {
@@ -64,15 +72,19 @@ export async function poll(what: string, ask: () => Promise<boolean>): Promise<v
 }
 
 /**
- * Beside Docker's manager, both are asked for the same listing. Otherwise the probe's counter is read, because
- * listing many services would cost more than some of the measured work.
+ * Counts the running tasks. In a comparison with Docker's manager, both are asked for the same
+ * listing. Otherwise the probe's counter is read, because listing many services would cost more
+ * than some of the measured work.
  */
 async function countRunning({ manager, plan }: Side): Promise<number> {
   const usesProbe = !plan.docker && manager instanceof SkeinManager;
   return usesProbe ? (await manager.counts()).running : manager.running();
 }
 
-/** Runs `act`, which resolves when the workers are done, and waits for the store and then for rest. */
+/**
+ * Measures `act`, which resolves when the workers are done, and then waits until the store has the
+ * result and the managers are idle.
+ */
 export async function measure(
   side: Side,
   { shape, tasks, times = 1, sinceService = false, expected }: Timed,

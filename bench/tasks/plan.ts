@@ -19,9 +19,12 @@ export const SHAPE_NAMES = [
 ] as const;
 export type ShapeName = (typeof SHAPE_NAMES)[number];
 
-/** One cluster for each manager, and the work that it does. */
+/**
+ * Describes a run: the cluster that each compared manager gets, and the workloads (*shapes*) that
+ * it runs.
+ */
 export type Plan = {
-  /** Each shape runs at each of these sizes. */
+  /** The task counts. Each workload runs at each of these sizes. */
   readonly tasks: readonly number[];
   readonly workers: number;
   /** Managers in each Skein cluster. */
@@ -30,22 +33,24 @@ export type Plan = {
   readonly cpuPercent?: number | undefined;
   /** Tasks that an update replaces at a time. Default: a tenth. */
   readonly parallelism?: number | undefined;
-  /** Processes of the workers. */
+  /** The number of processes that run the simulated workers. */
   readonly processes: number;
   readonly like: WorkerKind;
   readonly report: ReportMode;
   /** Whether services have a network and a published port. */
   readonly network: boolean;
   readonly shapes: readonly ShapeName[];
-  /** Not counting a new manager's first round, which is reported apart. */
+  /** The number of rounds, not counting a new manager's first, which is reported separately. */
   readonly rounds: number;
-  /** Shapes that run one round only. */
+  /** The workloads that run only one round. */
   readonly once: readonly ShapeName[];
-  /** Of each service of the shape `many`. */
+  /** The replicas of each service in the workload `many`. */
   readonly replicas: number;
-  /** Services that the shape `one` creates, each when the last one runs. */
+  /** How many services the workload `one` creates, each once the previous one runs. */
   readonly creates: number;
-  /** The managers beside Skein's. */
+  /**
+   * Whether Docker's manager, and the minimal fake manager (`floor`), are measured beside Skein's.
+   */
   readonly docker: boolean;
   readonly floor: boolean;
   /** Adds the side `inline`: Skein's manager with placement and the allocator on its main thread. */
@@ -76,7 +81,9 @@ export const HEADLINE: Plan = {
   detail: false,
 };
 
-/** With less, a busy manager cannot be distinguished from an idle one. */
+/**
+ * The lowest allowed CPU limit. Below it, a busy manager cannot be distinguished from an idle one.
+ */
 const CPU_PERCENT_MIN = 20;
 
 const text = { type: 'string' } as const;
@@ -119,7 +126,7 @@ function checkPlan({ shapes, docker, managers, tasks, workers, cpuPercent = 100 
     throw new CannotRun(`--cpu-percent takes at least ${CPU_PERCENT_MIN}`);
 }
 
-/** The plan of a command line. @throws CannotRun for an invalid flag */
+/** Builds a plan from command-line flags. @throws CannotRun for an invalid flag */
 export function planOf(args: readonly string[], defaults: Plan): Plan {
   const flags = parseFlags({ args: [...args], options: OPTIONS, allowNegative: true });
   const { docker = defaults.docker, network = defaults.network, detail = defaults.detail } = flags;
@@ -163,7 +170,9 @@ const REPORTS = {
   last: ['final states only'],
 } as const satisfies Record<ReportMode, readonly string[]>;
 
-/** The workers, and whatever else differs from the headline. */
+/**
+ * Describes a plan for a scenario's name: its workers, and whatever else differs from `HEADLINE`.
+ */
 export const conditionsOf = (plan: Conditions): string =>
   [
     `${plan.workers} ${plan.like === 'skein' ? 'Skein' : 'Docker'}-like workers`,

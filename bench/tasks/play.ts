@@ -11,11 +11,11 @@ import { SHAPES } from './shapes.ts';
 import { openSides, type Side } from './sides.ts';
 import { type Row, table } from './table.ts';
 
-/** The rounds of one shape at one size. */
+/** The measured rounds of one workload at one size. */
 export type Result = Omit<Row, 'sides'> & {
   readonly shape: string;
   readonly tasks: number;
-  /** The first work of a new manager. */
+  /** Whether this is the first work of a newly started manager. */
   readonly isFirst: boolean;
   readonly scenario: string;
   readonly sides: ReadonlyMap<string, readonly Measured[]>;

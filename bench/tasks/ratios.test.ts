@@ -34,7 +34,7 @@ const SKEIN: readonly Round[] = [
   [400, 1],
 ];
 
-test("a ratio's median and range come from the ratios of the rounds", () => {
+test("a ratio's median and range are computed from the per-round ratios", () => {
   const docker: readonly Round[] = [
     [900, 30],
     [600, 20],

@@ -1,4 +1,4 @@
-/** Compares managers, and sizes, round by round. */
+/** Records ratios between managers, and between sizes, within each round. */
 import type { Session } from '../kit/bench.ts';
 import { goalOf } from '../kit/goals.ts';
 import { ratios } from '../kit/stats.ts';
@@ -9,7 +9,7 @@ export type Costs = Pick<Measured, 'wallMs' | 'cpuMs' | 'threadsMs' | 'traffic'>
 
 type Sides = ReadonlyMap<string, readonly Costs[]>;
 
-/** Skein's time and CPU as a multiple of another checkout's. */
+/** The goal for Skein's time and CPU, as a multiple of another checkout's. */
 const BASE_GOAL = { atMost: 1.1 } as const;
 
 const METRICS = {
@@ -52,7 +52,7 @@ export function reportRatios(
   }
 }
 
-/** Skein's costs at ten times the size of `scenario`, as multiples of those at its size. */
+/** Records how Skein's costs grow when the size of `scenario` is multiplied by ten. */
 export function reportGrowth(
   session: Pick<Session, 'record'>,
   scenario: string,

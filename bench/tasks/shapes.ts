@@ -1,4 +1,4 @@
-/** The work that a cluster does. A shape leaves the cluster empty again. */
+/** The workloads (*shapes*) of the `tasks` benchmark. Each removes its services afterwards. */
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { RESTART } from '../../src/main/orchestration/leader/services/core/restart.ts';
@@ -11,9 +11,9 @@ import { measure, type Measured, poll, TIMEOUT_MS } from './measure.ts';
 import type { ShapeName } from './plan.ts';
 import type { Side } from './sides.ts';
 
-/** Calls that create services, at a time. */
+/** The number of concurrent calls that create services. */
 const CREATES_AT_ONCE = 32;
-/** Tasks that are added to a cluster that has some. */
+/** The most tasks that `grow` adds to a cluster that already has some. */
 const MORE_TASKS = 10_000;
 const PORTS = { first: 10_000, count: 20_000 } as const;
 
@@ -48,7 +48,10 @@ async function clear({ manager, crowd }: Side, ids: readonly string[]): Promise<
   await poll('no task is stored', async () => (await manager.stored()) === 0);
 }
 
-/** Creates services, each when the last one runs, beside `present` tasks. Adds their IDs to `ids`. */
+/**
+ * Measures creating services, each once the previous one runs, in a cluster with `present` tasks.
+ * Adds their IDs to `ids`.
+ */
 function up(
   side: Side,
   ids: string[],
@@ -79,7 +82,7 @@ const slow: Shape = async (side, replicas) => {
   return [measured];
 };
 
-/** As `one`, and then another service while the tasks of the first are there. */
+/** Creates a service as `one` does, and then another while the first one's tasks still run. */
 const grow: Shape = async (side, replicas) => {
   const repeated = side.plan.creates === 1 ? undefined : await one(side, replicas);
   const ids: string[] = [];
@@ -131,7 +134,7 @@ async function start(side: Side, tasks: number): Promise<Running> {
   return { id, service };
 }
 
-/** A shape that changes a running service. */
+/** Builds a workload that starts a service, and measures a change to it. */
 const changing =
   (change: (side: Side, running: Running) => Promise<Measured>): Shape =>
   async (side, tasks) => {
@@ -177,10 +180,12 @@ const zero = changing((side, { id, service }) => {
   );
 });
 
-/** Lets `partOf` the tasks exit, `times` in a row. */
+/**
+ * Builds a workload in which `partOf(tasks)` tasks exit and are replaced, `times` times in a row.
+ */
 const exits = (shape: string, times: number, partOf: (tasks: number) => number): Shape =>
   changing(async (side, { service: { replicas } }) => {
-    // A younger task would get the minimum delay of a crash loop.
+    // Wait, because a younger task would get the minimum restart delay of a crash loop.
     await sleep(RESTART.steadyMs);
     const part = partOf(replicas);
     const timed = { shape, tasks: part * times, expected: { running: replicas } };
@@ -210,7 +215,10 @@ const drain = changing(async (side, { service: { replicas } }) => {
   return measured;
 });
 
-/** A tenth of the workers vanishes, and their tasks run elsewhere once that is noticed. Only `failover` may follow. */
+/**
+ * A tenth of the workers is disconnected, and their tasks are replaced once that is noticed. Only
+ * `failover` may run after this.
+ */
 const loss: Shape = async (side, tasks) => {
   const { manager, crowd, plan } = side;
   assert(manager instanceof SkeinManager, "the shape loss needs Skein's manager");
@@ -227,7 +235,8 @@ const loss: Shape = async (side, tasks) => {
     },
     async () => (await manager.read()).running.count === moved,
   );
-  // The lost workers' tasks stay in the store until they are given up, a day from now.
+  // Do not wait for an empty store: the lost workers' tasks stay in it until they are orphaned, a
+  // day from now.
   await manager.remove(id);
   await crowd.until('the rest is gone', TIMEOUT_MS, ({ held }) => held === 0);
   return [{ ...measured, tasks: moved }];

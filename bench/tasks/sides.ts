@@ -17,9 +17,15 @@ import type { Subject } from '../support/subject.ts';
 import type { Plan } from './plan.ts';
 
 const TREE = join(import.meta.dirname, '../..');
-/** Often enough that a loss is noticed within a few seconds. */
+/**
+ * The heartbeat period for the `loss` workload: short enough that a lost worker is noticed within
+ * seconds.
+ */
 const LOSS_HEARTBEAT_MS = 1000;
-/** With more workers, heartbeats are slowed down: the manager would never be at rest. `sessions` measures them. */
+/**
+ * With this many workers, heartbeats are slowed down, or the manager would never be idle. The
+ * `sessions` benchmark measures their cost.
+ */
 const MANY_WORKERS = { from: 500, heartbeatMs: 60_000 } as const;
 
 export type Side = {
@@ -29,7 +35,7 @@ export type Side = {
   readonly followers: readonly SkeinManager[];
   readonly crowd: Crowd;
   readonly plan: Plan;
-  /** Undefined in a plan without a network. */
+  /** The ID of the services' network; undefined in a plan without one. */
   readonly networkId: string | undefined;
 };
 
@@ -63,7 +69,9 @@ async function sideOf(name: string, managers: Managers, plan: Plan, { stack }: C
   return { name, manager, followers, crowd, plan, networkId } satisfies Side;
 }
 
-/** This tree's manager, or as the side `base` that of another checkout. */
+/**
+ * Starts a cluster with this tree's manager or, as the side `base`, with that of another checkout.
+ */
 export async function skeinSide(
   plan: Plan,
   cleanup: Cleanup,
@@ -100,7 +108,10 @@ export function baseOf({ base }: Pick<Plan, 'base'>, undo: Undo): Base | undefin
   return directory === undefined ? undefined : preparedBase(directory);
 }
 
-/** Beside Docker's, each manager has a network namespace of its own, on one bridge. */
+/**
+ * Returns a manager's address and command prefix. In a comparison with Docker, each manager has its
+ * own network namespace, on one bridge.
+ */
 export function placeIn(lab: LabNetwork | undefined): Pick<SkeinOptions, 'host' | 'prefix'> {
   const { address: host = '127.0.0.1', prefix } = lab?.namespace() ?? {};
   return { host, prefix };

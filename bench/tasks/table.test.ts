@@ -10,7 +10,7 @@ const round = (wallMs: number): Costs => ({
   traffic: [{ bytes: { networks: 26e6 }, lastAtMs: 0 }],
 });
 
-test("the headline has a column for each side, and ratios only beside Docker's manager", () => {
+test("the headline table has a column for each side, and ratios only if Docker's manager was measured", () => {
   const sides = new Map([
     ['skein', [round(100)]],
     ['other', [round(300)]],

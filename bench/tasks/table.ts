@@ -12,7 +12,7 @@ export type Row = {
 
 const HEAD = ['Work', 'Manager', 'Rounds', 'Time', "Managers' CPU", 'Sent'];
 
-/** The lines under a table whose figures have up to this many rounds. */
+/** The footer of a table whose figures have up to this many rounds. */
 export const footOf = (rounds: number): string =>
   (rounds > 1 ? 'Medians, with the range of the rounds. ' : '') +
   'The workers are simulated, and start no containers.\n--verbose prints every figure.';
@@ -26,7 +26,7 @@ const METRICS = {
 };
 const SECONDS = Object.values(METRICS);
 
-/** At least two significant digits. */
+/** Rounds a number for display, keeping at least two significant digits. */
 const rounded = (value: number): string =>
   value >= 10 ? Math.round(value).toLocaleString('en') : value.toPrecision(2);
 
@@ -73,10 +73,13 @@ export function table(rows: readonly Row[]): string {
   return ['', aligned(HEAD), ...body, '', foot].join('\n');
 }
 
-/** Skein's manager with the same workers as Docker's. */
+/** The name of the side on which Skein's manager has the same workers as Docker's. */
 export const ENGINE_SIDE = "skein, Docker's workers";
 
-/** A column for each side. Skein's also have Docker's figure as a multiple of their own. */
+/**
+ * Formats the headline table, with a column for each side. Skein's columns also show Docker's
+ * figure as a multiple of their own.
+ */
 export function headlineTable(title: string, works: ReadonlyMap<string, Row['sides']>): string {
   const [first] = works.values();
   const lines = [[title, ...(first?.keys() ?? [])]];

@@ -15,7 +15,7 @@ export type Side = {
   /** `ADDRESS:PORT` of the published port, and of the HTTPS proxy. */
   readonly published: string;
   readonly https: string;
-  /** Skein's daemon, or Caddy. */
+  /** The process ID of Skein's daemon, or of Caddy. */
   readonly proxyPid: number;
   readonly enginePid: number;
   readonly containerPid: number;

@@ -1,4 +1,4 @@
-/** What the clients of `traffic` do. Each checks its answers. */
+/** The client workloads of the `traffic` benchmark. Each checks its responses. */
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
@@ -9,9 +9,9 @@ import { SERVICE, type Side } from './sides.ts';
 
 export type Work = {
   readonly scenario: string;
-  /** In one round. */
+  /** The number of requests in one round. */
   readonly count: number;
-  /** Beside Caddy, only the proxies' CPU time counts. */
+  /** What Skein is compared with. Against Caddy, only the proxies' CPU time counts. */
   readonly rival: 'docker' | 'caddy';
   /** Resolves with the client's CPU time in milliseconds. */
   readonly run: (side: Side, count: number) => Promise<number>;

@@ -10,7 +10,7 @@ import { DEPLOY, IMAGE, inTask, type Role, type Site, swarmOf, WAIT_MS } from '.
 export type Run = {
   readonly site: Site;
   readonly bytes: number;
-  /** The row's, for the objects that it creates. */
+  /** The row's name, used to name the objects that it creates. */
   readonly name: string;
   /** Measures what arrives at the host during `work`. */
   readonly measure: <T>(receiver: SshHost, work: () => Promise<T>) => Promise<T>;
@@ -18,14 +18,14 @@ export type Run = {
 
 export type Row = {
   readonly title: string;
-  /** Of the second server. Default: worker. */
+  /** The role that the second server needs. Default: worker. */
   readonly role?: Role;
   readonly mibMax?: number;
   readonly run: (run: Run) => Promise<void>;
 };
 
 const CONFIG_BYTES = 256 << 10;
-/** A directory may have 16 MiB, with its list of files. */
+/** A sent directory is limited to 16 MiB, including its list of files. */
 const SENT_MIB_MAX = 15;
 
 const fill = (path: string, bytes: number): string =>
@@ -76,7 +76,10 @@ const makeImage = (host: SshHost, { name, bytes }: Run): Promise<string> =>
 const digestInImage = (host: SshHost, reference: string): Promise<string> =>
   host.sh('docker cp "$(docker create "$1" none):/data" - | tar -xO | sha256sum', reference);
 
-/** Has the node pull the image. It has no program, so the task fails after that. */
+/**
+ * Makes the node pull the image by starting a service. The image has no program, so the task then
+ * fails.
+ */
 async function pull(
   { site, name }: Run,
   node: 'first' | 'second',
@@ -189,7 +192,7 @@ async function raftSnapshot({ site, bytes, measure }: Run): Promise<void> {
   using follower = swarmOf(site.second);
   await measure(site.second, async () => {
     await site.setRole('manager');
-    // A new manager answers calls before that.
+    // Wait for the snapshot itself, because a new manager answers calls before it has arrived.
     await until(
       'the snapshot arrives',
       WAIT_MS,

@@ -29,7 +29,7 @@ export class Site {
   readonly laptop: SshHost;
   /** The leader, to which the laptop connects. */
   readonly first: SshHost;
-  /** Runs the web server. */
+  /** The server that runs the web service. */
   readonly second: SshHost;
   readonly skein: Laptop['skein'];
   #role: Role = 'worker';
@@ -74,7 +74,7 @@ export class Site {
     await this.laptop.write(`${name}/compose.yaml`, JSON.stringify({ services: { app } }));
   }
 
-  /** Of the second server. */
+  /** Promotes or demotes the second server, and waits until that has taken effect. */
   async setRole(role: Role): Promise<void> {
     if (role === this.#role) return;
     this.#role = role;

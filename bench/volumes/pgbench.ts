@@ -18,7 +18,7 @@ import { PGDATA, POSTGRES } from './workloads.ts';
 const SIDES: readonly Side[] = ['pool', 'ext4'];
 const EXT4_MAGIC = 0xef53;
 const CLIENTS = 4;
-/** Between two snapshots: ten a second, with a copy every ten seconds. */
+/** The transactions between two snapshots: ten per second, with a copy every ten seconds. */
 const TRANSACTIONS = 100;
 
 const serviceOf = (side: Side): object => ({
@@ -52,7 +52,7 @@ export async function measurePgbench(run: Run): Promise<Figure[]> {
     host.engine.inside(containers[side], ...command);
   const pgbench = (side: Side, limit: string): Promise<string> =>
     inside(side, 'pgbench', '--no-vacuum', `--client=${CLIENTS}`, limit);
-  /** So that one side's writes do not slow the other. */
+  /** Flushes one side's writes to disk, so that they do not slow down the other. */
   const flush = async (side: Side): Promise<void> => {
     await inside(side, 'psql', '-c', 'checkpoint');
     runCommand('sync', '-f', paths[side]);
@@ -89,7 +89,7 @@ export async function measurePgbench(run: Run): Promise<Figure[]> {
   run.note(`pgbench: ${size.snapshots} snapshots`);
   const pathOfSnapshot = (index: number): string =>
     join(poolPathOf(join(directory, host.name, 'data')), `bench-${index}`);
-  // As with copies, the last two snapshots stay.
+  // Keep only the last two snapshots, as standby copies do.
   for (let index = 0; index < size.snapshots; index += 1) {
     await pgbench('pool', `--transactions=${TRANSACTIONS / CLIENTS}`);
     await snapshot(paths.pool, pathOfSnapshot(index), { readOnly: true });

@@ -1,4 +1,7 @@
-/** One volume's life: copies, a backup, a move, frequent copies, and a power cut with a failover that checks the data. */
+/**
+ * Measures one volume through standby copies, a backup, a move and frequent copies, and then checks
+ * its data after a power cut and a failover.
+ */
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { millisOf } from '../../src/shared/model/time.ts';
@@ -15,7 +18,7 @@ import { mibOf, type Workload, workloadOf } from './workloads.ts';
 
 const VOLUME = `${STACK}_data`;
 const POLL_MS = 500;
-/** A copy is overdue if it follows the last one this many periods later. */
+/** A copy is overdue if it is captured more than this many periods after the previous one. */
 const OVERDUE_PERIODS = 1.5;
 
 type Row = keyof typeof SCENARIOS;
@@ -30,7 +33,10 @@ class Life {
   #home: Host;
   #standby: Host;
 
-  /** The manager must outlive the power cut, so it has the volume only before a move. */
+  /**
+   * The volume must end up on the worker, whose power is cut. So it starts on the manager only if a
+   * move follows.
+   */
   constructor(run: Run, site: Site, workload: Workload, isPooled: boolean) {
     [this.#run, this.#site, this.#workload, this.#isPooled] = [run, site, workload, isPooled];
     const [manager, worker = assert.fail()] = [site.hosts.manager, ...site.hosts.workers];
@@ -42,7 +48,7 @@ class Life {
     return this.#site.pathOf(this.#home, VOLUME, this.#isPooled);
   }
 
-  /** A volume with a backup target starts in the pool. */
+  /** Deploys the stack. Its volumes get a backup target, which makes them start in the pool. */
   #deploy(everySeconds: number | undefined, more: readonly string[] = []): Promise<void> {
     const { service, mountPoint } = this.#workload;
     const copies = everySeconds && { copies: { count: 1, every: `${everySeconds}s` } };
@@ -65,7 +71,7 @@ class Life {
     await this.#warmUp();
   }
 
-  /** Resolves when a copy is complete that was captured after that time. @throws if one fails */
+  /** Resolves when a copy that was captured after `afterMs` is complete. @throws if a copy fails */
   async #nextCopy(afterMs: number): Promise<Copy> {
     for (const endMs = Date.now() + LONG_MS; Date.now() < endMs; await sleep(POLL_MS)) {
       const record = await this.#site.recordOf(VOLUME);
@@ -78,7 +84,10 @@ class Life {
     return assert.fail('no copy was made');
   }
 
-  /** A standby has two directories, and each is filled once. */
+  /**
+   * Waits for two copies, because a standby alternates between two directories, and each needs one
+   * full copy first.
+   */
   async #warmUp(): Promise<Copy> {
     return this.#nextCopy((await this.#nextCopy(Date.now())).capturedMs);
   }
@@ -110,7 +119,10 @@ class Life {
     return [['pause', 's', samples(0)], ...withSum('written', 'MiB', 1), ...withSum('cpu', 's', 3)];
   }
 
-  /** Copies are made rare meanwhile, so that the only pause is the backup's. */
+  /**
+   * Measures a backup. Standby copies are made rare meanwhile, so that the only pause is the
+   * backup's.
+   */
   async backup(): Promise<Measured[]> {
     const site = this.#site;
     await this.#deploy(3600);
@@ -157,7 +169,7 @@ class Life {
     const [[endedMs], [startedMs]] = [site.timesOf('die', startMs), site.timesOf('start', startMs)];
     assert.ok(endedMs !== undefined && startedMs !== undefined, 'the task was replaced');
     const outageMs = workload.outageMs?.(startMs);
-    // The old data would need the volume's size once more.
+    // Remove the data that the move set aside, which would otherwise take the volume's size again.
     for (const { directory } of setAside)
       await site.hosts.swarm.client.volumes.RemoveSetAside({ id, directory });
     return [
@@ -167,7 +179,10 @@ class Life {
     ];
   }
 
-  /** `oldest` is what a power cut at the worst moment would have lost. */
+  /**
+   * Measures frequent standby copies. `oldest` is what a power cut at the worst moment would have
+   * lost.
+   */
   async frequent(): Promise<Measured[]> {
     await this.#deploy(FREQUENT_SECONDS);
     let last = await this.#warmUp();
@@ -181,7 +196,7 @@ class Life {
       last = next;
     }
     const overdue = gaps.filter((gap) => gap > OVERDUE_PERIODS * FREQUENT_SECONDS);
-    // Just before the next capture.
+    // Wait until just before the next capture, the worst moment for the power cut that follows.
     await sleep(Math.max(0, last.capturedMs + (FREQUENT_SECONDS - 1) * 1000 - Date.now()));
     return [
       ['between', 's', gaps],

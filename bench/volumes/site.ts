@@ -17,7 +17,7 @@ import { endedProgramsMs } from '../peers/processes.ts';
 import { ProcessStat } from '../support/process-stat.ts';
 import type { Plan } from './plan.ts';
 
-/** The first copy of a large database takes minutes. */
+/** The timeout for long waits: the first copy of a large database takes minutes. */
 export const LONG_MS = 30 * 60_000;
 export const STACK = 'bench';
 
@@ -44,7 +44,10 @@ export function whyNoSite(): string | undefined {
   return whyNoEngine() ?? whyNoImages();
 }
 
-/** The file is sparse, and gets back what is deleted. Direct I/O keeps its blocks from being cached twice. */
+/**
+ * Mounts a sparse file as a disk, with `discard` so that deleted data frees space. Direct I/O keeps
+ * its blocks from being cached twice.
+ */
 const MOUNT_DISK = `truncate -s "$2M" "$1.ext4"; mkfs.ext4 -q -m0 -i 8192 "$1.ext4"; mkdir "$1"
   loop=$(losetup --find --show --direct-io=on "$1.ext4"); trap 'losetup --detach "$loop"' EXIT
   mount -o discard,noinit_itable "$loop" "$1"`;
@@ -86,7 +89,7 @@ export class Site {
   }
 
   async #createPool(host: Host, mib: number): Promise<void> {
-    // The node's link opens a moment after it is ready.
+    // Retry, because the node's link to the manager opens a moment after the node is ready.
     await until(`${host.name} has a pool`, WAIT_MS, () =>
       this.hosts.skein('node', 'pool', 'create', host.name, `--size=${mib}M`),
     );
@@ -111,14 +114,16 @@ export class Site {
     return join(this.hosts.directory, name, 'data');
   }
 
-  /** When Docker has reported this action of the stack's containers. */
+  /**
+   * The times of Docker's events with this action for the stack's containers, from `sinceMs` on.
+   */
   timesOf(action: string, sinceMs: number): number[] {
     return this.#events
       .filter((event) => event.action === action && event.atMs >= sinceMs)
       .map(({ atMs }) => atMs);
   }
 
-  /** The sum of the pauses that have begun since then, and have ended. */
+  /** The total duration of the completed container pauses that began at `sinceMs` or later. */
   pausedSeconds(sinceMs: number): number {
     return this.timesOf('pause', sinceMs).reduce(
       (sum, atMs) => sum + ((this.timesOf('unpause', atMs)[0] ?? atMs) - atMs) / 1000,
@@ -126,13 +131,13 @@ export class Site {
     );
   }
 
-  /** By anything on the host, to the disk that has its volumes and its pool. */
+  /** The MiB written by anything on the host to the disk that has its volumes and its pool. */
   writtenMib(host: Host): number {
     const fields = readFileSync(`${sysfsOf(this.#dataRoot(host))}/stat`, 'utf8');
     return Number(fields.trim().split(/\s+/)[6]) / 2048;
   }
 
-  /** Of Skein and the programs that it has run. */
+  /** The CPU time of the host's Skein node and of the programs that it has run. */
   cpuSeconds(host: Host): number {
     const stat = new ProcessStat(this.hosts.node(host)?.pid);
     return stat.cpuSeconds() + endedProgramsMs(stat.pids) / 1000;
@@ -144,7 +149,7 @@ export class Site {
     await this.hosts.skein('stack', 'deploy', '--resolve-image=never', '-c', path, STACK);
   }
 
-  /** The directory with the volume's files. It must be on the expected side. */
+  /** Returns the directory with the volume's files, and asserts whether it is in the pool. */
   async pathOf({ engine }: Host, volume: string, isPooled: boolean): Promise<string> {
     const inspected = await engine.docker('volume', 'inspect', '--format={{json .}}', volume);
     const data = localDataOf(JSON.parse(inspected)) ?? assert.fail(inspected);

@@ -17,17 +17,19 @@ export const PGDATA = '/var/lib/postgresql/data';
 const READY = 'ready';
 
 export type Workload = {
-  /** For a Compose file, without its volumes. */
+  /** The Compose service definition, without its volumes. */
   readonly service: object;
   readonly mountPoint: string;
   /** Fills the volume, and resolves when it is being written to. */
   start(path: string): Promise<void>;
-  /** Resolves after further writes. */
+  /** Resolves once the service has written more data. */
   writes(path: string): Promise<void>;
   /** Asserts that the data is right, and has every write up to that time. */
   check(path: string, keptUntilMs: number): Promise<void>;
   lastWriteBefore(path: string, atMs: number): Promise<number>;
-  /** The longest time without a write, if a client can tell. */
+  /**
+   * The longest time without a successful write, if the workload has a client that can measure it.
+   */
   outageMs?(sinceMs: number): number;
 };
 
@@ -46,7 +48,10 @@ const GENERATE = `initdb --no-sync --locale=C --auth=trust --username=shop
   psql -c 'create table ledger (id uuid, at timestamptz default clock_timestamp())'
   pgbench -qi -I gvp -s "$1"; pg_ctl --wait --timeout=600 stop`;
 
-/** The archive of a database of that size. It is generated once, and takes about a hundredth of that in the cache. */
+/**
+ * Returns the path of a cached archive of a database of that size, generating it once. It takes
+ * about a hundredth of the size.
+ */
 async function archiveOf({ hosts }: Site, mib: number, { note }: Run): Promise<string> {
   const key = createHash('sha256').update(GENERATE).digest('hex').slice(0, 8);
   const name = `bench-postgres-${mib}-${key}-${basename(imagesDirectory())}.tar.zst`;
@@ -112,7 +117,7 @@ function addedTimes(root: string): number[] {
 function files(count: number): Workload {
   const script = `trap exit TERM; cd /data; until [ -e ${READY} ]; do sleep 0.2; done
     n=$$(ls new | wc -l); while :; do echo $$n >new/$$n; n=$$((n + 1)); sleep 0.5 & wait; done`;
-  /** The times that were last seen on the volume's node. */
+  /** The modification times of the added files, as last read on the volume's node. */
   let seen: readonly number[] = [];
   const writes = async (path: string): Promise<void> => {
     const sinceMs = Date.now();
@@ -132,7 +137,8 @@ function files(count: number): Workload {
     },
     writes,
     check: async (path, keptUntilMs) => {
-      // The newest of them may have been created, and not yet written, when the copy was captured.
+      // Skip the newest file, which may have been created but not yet written when the copy was
+      // captured.
       const kept = seen.filter((atMs) => atMs <= keptUntilMs).slice(0, -1);
       assert.deepEqual(addedTimes(path).slice(0, kept.length), kept, 'the added files are there');
       for (let index = 0; index < count; index += 1) {
@@ -149,6 +155,6 @@ function files(count: number): Workload {
 export const workloadOf = (site: Site, { kind, amount }: Data, run: Run): Workload =>
   kind === 'postgres' ? postgres(site, amount, run) : files(amount);
 
-/** On disk. A small file takes a block and an inode. */
+/** The data's size on disk in MiB. A small file takes a block and an inode. */
 export const mibOf = ({ kind, amount }: Data): number =>
   kind === 'postgres' ? amount : Math.ceil(amount / 200);

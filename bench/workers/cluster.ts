@@ -16,7 +16,7 @@ export type Start = {
   readonly wallMs: number;
   /** Calls that reported statuses. */
   readonly calls: number;
-  /** CPU milliseconds by thread, until all processes are at rest. */
+  /** CPU milliseconds by thread, until all processes are idle. */
   readonly manager: ReadonlyMap<string, number>;
   readonly workers: ReadonlyMap<string, number>;
 };
@@ -54,7 +54,7 @@ export async function joinWorkers(
   return { manager, workers: daemons.map(({ pid }) => new ProcessStat(pid)) };
 }
 
-/** Leaves the cluster empty and at rest. */
+/** Measures the start of a service. Afterwards removes it, and waits until the cluster is idle. */
 export async function measureStart(
   { manager, workers }: Cluster,
   service: ServiceShape,
