@@ -27,9 +27,8 @@ import type { Cluster } from '../src/shared/client/cluster.ts';
 import { listProblems } from '../src/shared/client/monitoring/problems.ts';
 import { followRollout } from '../src/shared/client/rollout/rollout.ts';
 import { outageMessage, withEngineOutage } from '../src/shared/model/nodes/engine-outage.ts';
-import { MESH_PLUGIN, TUNNEL_PLUGIN } from '../src/shared/model/nodes/engines.ts';
+import { FACTS } from '../src/shared/model/nodes/facts.ts';
 import { NODE_MESSAGE } from '../src/shared/model/nodes/node-status.ts';
-import { HOST_PLUGIN, RUNTIME_PLUGIN } from '../src/shared/model/nodes/plugins.ts';
 import { CAUSE_WORDS } from '../src/shared/model/tasks/task-cause.ts';
 import { timestampOf } from '../src/shared/model/time.ts';
 import { DOCKER_LABEL } from '../src/shared/stack/labels.ts';
@@ -72,10 +71,10 @@ const WEB = Service.create({
 
 function nodeOf(id: string, hasTunnels = true): Node {
   const plugins = [
-    { type: RUNTIME_PLUGIN, name: 'docker' },
-    { type: MESH_PLUGIN, name: '7947' },
-    { type: HOST_PLUGIN, name: id },
-    ...(hasTunnels ? [{ type: TUNNEL_PLUGIN, name: 'vxlan' }] : []),
+    { type: FACTS.runtime, name: 'docker' },
+    { type: FACTS.mesh, name: '7947' },
+    { type: FACTS.host, name: id },
+    ...(hasTunnels ? [{ type: FACTS.tunnel, name: 'vxlan' }] : []),
   ];
   const status = { state: NodeStatusState.READY, addr: `10.9.0.${id.charCodeAt(0)}` };
   return Node.create({ id, status, description: { hostname: id, engine: { plugins } } });

@@ -2,18 +2,9 @@
 import type { NodeIdentity } from '../../src/main/cluster/ca/security-context.ts';
 import { wireGuardKeyPlugins } from '../../src/main/network/mesh/wireguard-keys.ts';
 import { BUILD_VERSION } from '../../src/main/version.ts';
-import { CLIENT_ADDRESS_PLUGIN } from '../../src/shared/model/networks/client-address.ts';
-import {
-  KEEPS_SOURCE,
-  MESH_PLUGIN,
-  TUNNEL_PLUGIN,
-  VIRTUAL_IP_PLUGIN,
-  WIREGUARD_TUNNEL,
-} from '../../src/shared/model/nodes/engines.ts';
-import { HOST_ADDRESS_PLUGIN } from '../../src/shared/model/networks/mesh-sources.ts';
-import { HOST_MTU_PLUGIN } from '../../src/shared/model/networks/network-mtu.ts';
-import { VERSION_PLUGIN } from '../../src/shared/model/nodes/node-version.ts';
-import { HOST_PLUGIN, type Plugin, RUNTIME_PLUGIN } from '../../src/shared/model/nodes/plugins.ts';
+import { KEEPS_SOURCE, WIREGUARD_TUNNEL } from '../../src/shared/model/nodes/engines.ts';
+import { FACTS } from '../../src/shared/model/nodes/facts.ts';
+import type { Plugin } from '../../src/shared/model/nodes/plugins.ts';
 import { NodeDescription } from '../../src/shared/wire/gen/types.ts';
 import { fakeId } from './wire.ts';
 
@@ -29,17 +20,17 @@ const addressOf = (number: number): string =>
 export function skeinPlugins(number: number, identity: NodeIdentity): readonly Plugin[] {
   const address = addressOf(number);
   const plugins = [
-    { type: RUNTIME_PLUGIN, name: 'docker' },
-    { type: HOST_PLUGIN, name: fakeId(address).slice(0, 32) },
-    { type: TUNNEL_PLUGIN, name: 'vxlan' },
-    { type: TUNNEL_PLUGIN, name: WIREGUARD_TUNNEL },
-    { type: HOST_MTU_PLUGIN, name: '1500' },
-    { type: MESH_PLUGIN, name: `${address}:${MESH_PORT}` },
-    { type: HOST_ADDRESS_PLUGIN, name: address },
-    { type: VIRTUAL_IP_PLUGIN, name: 'nftables' },
+    { type: FACTS.runtime, name: 'docker' },
+    { type: FACTS.host, name: fakeId(address).slice(0, 32) },
+    { type: FACTS.tunnel, name: 'vxlan' },
+    { type: FACTS.tunnel, name: WIREGUARD_TUNNEL },
+    { type: FACTS.hostMtu, name: '1500' },
+    { type: FACTS.mesh, name: `${address}:${MESH_PORT}` },
+    { type: FACTS.hostAddress, name: address },
+    { type: FACTS.virtualIp, name: 'nftables' },
     KEEPS_SOURCE,
-    { type: CLIENT_ADDRESS_PLUGIN, name: 'public' },
-    { type: VERSION_PLUGIN, name: BUILD_VERSION },
+    { type: FACTS.clientAddress, name: 'public' },
+    { type: FACTS.version, name: BUILD_VERSION },
   ];
   return [...plugins, ...wireGuardKeyPlugins(plugins, identity)];
 }

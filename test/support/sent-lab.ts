@@ -14,8 +14,8 @@ import { apply } from '../../src/shared/client/deploy/apply/apply.ts';
 import { planDeploy } from '../../src/shared/client/deploy/plan/plan.ts';
 import type { Plan } from '../../src/shared/client/deploy/steps.ts';
 import { unpackArchive } from '../../src/shared/host/file-archive.ts';
-import { MOUNTS_PLUGIN } from '../../src/shared/model/data/mount-labels.ts';
 import { ARCHIVES_LABEL, archivesOf } from '../../src/shared/model/data/sent-archives.ts';
+import { FACTS } from '../../src/shared/model/nodes/facts.ts';
 import { Code, RpcError } from '../../src/shared/rpc/errors.ts';
 import { containerOf } from '../../src/shared/spec/edit.ts';
 import { DOCKER_LABEL } from '../../src/shared/stack/labels.ts';
@@ -65,7 +65,7 @@ async function openCluster(t: TestContext) {
   const state = { isLeaderOlder: false, isNodeDown: false };
   const engine = {
     labels: { [ARCHIVES_LABEL]: 'true' },
-    plugins: [{ type: MOUNTS_PLUGIN, name: 'previews' }],
+    plugins: [{ type: FACTS.mounts, name: 'previews' }],
   };
   const socket = await openControlSocket({
     nodes: [Node.create({ id: 'n1', description: { hostname: 'n1', engine } })],

@@ -2,9 +2,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Config } from '@oclif/core';
-import { type Plugin, RUNTIME_PLUGIN } from '../../shared/model/nodes/plugins.ts';
+import type { Plugin } from '../../shared/model/nodes/plugins.ts';
 import { timestampOf } from '../../shared/model/time.ts';
 import { PAUSE_EXCEEDED } from '../../shared/model/data/volume-moves.ts';
+import { FACTS } from '../../shared/model/nodes/facts.ts';
 import { shellWords } from '../../shared/spec/syntax/words.ts';
 import { ListAlertsResponse } from '../../shared/wire/gen/alerts.ts';
 import {
@@ -583,7 +584,7 @@ test('nothing is said to survive the loss of a host while a node is unreachable'
 });
 
 test("[ANON17] the report has an anonymous volume's title, and its commands and findings have the name", async () => {
-  await using cluster = await openCluster(3, [{ type: RUNTIME_PLUGIN, name: 'docker' }]);
+  await using cluster = await openCluster(3, [{ type: FACTS.runtime, name: 'docker' }]);
   const name = 'a'.repeat(64);
   await (
     await runAnonymous(cluster.store, 'shop_cache', 1n, 'a')

@@ -1,7 +1,7 @@
 /** `skein exec`: a command in a running task. */
 import { execInTask, findRunningTask } from '../../shared/client/access.ts';
 import type { Control } from '../../shared/client/cluster.ts';
-import { RUNTIME_PLUGIN } from '../../shared/model/nodes/plugins.ts';
+import { FACTS, hasFact } from '../../shared/model/nodes/facts.ts';
 import { CommandError } from '../cli/command-error.ts';
 import { projectFlags } from '../cli/project.ts';
 import { ProjectCommand } from '../cli/base-commands/project-command.ts';
@@ -17,8 +17,7 @@ import {
 
 async function offersTerminal(control: Control, nodeId: string): Promise<boolean> {
   const { node } = await control.GetNode({ nodeId });
-  const plugins = node?.description?.engine?.plugins ?? [];
-  return !plugins.some(({ type, name }) => type === RUNTIME_PLUGIN && name === 'process');
+  return !hasFact(node, FACTS.runtime, 'process');
 }
 
 export class ExecCommand extends ProjectCommand {

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { backupNotes } from '../../shared/client/data-notes.ts';
+import { FACTS } from '../../shared/model/nodes/facts.ts';
 import { containerOf } from '../../shared/spec/edit.ts';
 import {
   AnonymousRecord,
@@ -25,7 +26,6 @@ import { anonymousRecords } from '../workloads/volumes/node-data/kept-volumes.ts
 import { volumeRecords } from '../workloads/volumes/stored.ts';
 import { fails, run, socket, useCluster } from './testing/typed.ts';
 import { believeMounts } from '../workloads/volumes/node-data/reports.ts';
-import { RUNTIME_PLUGIN } from '../../shared/model/nodes/plugins.ts';
 
 async function deploy(service: string, volumes = '{}'): Promise<string> {
   const input = `services: { db: { ${service} } }\nvolumes: ${volumes}`;
@@ -219,7 +219,7 @@ async function wroteOn(nodeId: string, volume: string): Promise<void> {
   await deploy('image: redis, volumes: [/data]');
   await socket.store.update((tx) => {
     const node = tx.nodes.get(nodeId) ?? assert.fail();
-    const engine = { plugins: [{ type: RUNTIME_PLUGIN, name: 'docker' }] };
+    const engine = { plugins: [{ type: FACTS.runtime, name: 'docker' }] };
     tx.nodes.update({
       ...node,
       description: NodeDescription.create({ ...node.description, engine }),

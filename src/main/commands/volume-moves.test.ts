@@ -3,8 +3,8 @@ import assert from 'node:assert/strict';
 import { beforeEach, describe, test } from 'node:test';
 import { until } from '../../../test/support/until.ts';
 import { warning } from '../../shared/client/consequences/facts.ts';
+import { FACTS } from '../../shared/model/nodes/facts.ts';
 import { ABANDONED_LABEL, withServiceLabel } from '../../shared/model/services/job-runs.ts';
-import { HOST_PLUGIN } from '../../shared/model/nodes/plugins.ts';
 import { timestampOf } from '../../shared/model/time.ts';
 import { Node } from '../../shared/wire/gen/objects.ts';
 import {
@@ -291,7 +291,7 @@ describe('commands for moves and copies', () => {
   });
 
   test('[VAPI27] set-aside data follows a host that has joined again, and node rm names what it forgets', async () => {
-    const description = { hostname: 'h', engine: { plugins: [{ type: HOST_PLUGIN, name: 'e' }] } };
+    const description = { hostname: 'h', engine: { plugins: [{ type: FACTS.host, name: 'e' }] } };
     await socket.store.update((tx) => {
       for (const id of ['old', 'new']) tx.nodes.create(Node.create({ id, description }));
       volumeDiscards.create(tx, 'd', {

@@ -1,8 +1,8 @@
 /** `skein volume`, and what other commands report about volumes. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { MOUNTS_PLUGIN } from '../../shared/model/data/mount-labels.ts';
 import { withEngineOutage } from '../../shared/model/nodes/engine-outage.ts';
+import { FACTS } from '../../shared/model/nodes/facts.ts';
 import { Node } from '../../shared/wire/gen/objects.ts';
 import { ManagerFeatures } from '../../shared/wire/gen/operations.ts';
 import { NodeDescription, NodeStatusState } from '../../shared/wire/gen/types.ts';
@@ -104,7 +104,7 @@ describe('volume commands', () => {
   });
 
   test('[VAPI23] adopt refuses a node that is down, or that is not yet known to be', async () => {
-    const engine = { plugins: [{ type: MOUNTS_PLUGIN, name: 'paths' }] };
+    const engine = { plugins: [{ type: FACTS.mounts, name: 'paths' }] };
     const description = { hostname: 'silent', engine };
     await socket.store.update((tx) =>
       tx.nodes.create(Node.create({ id: 'silent', description, status: ready })),

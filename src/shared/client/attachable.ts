@@ -1,7 +1,7 @@
 /** `attachable` takes effect only on Docker Engines in swarm mode. */
-import { RUNTIME_PLUGIN } from '../model/nodes/plugins.ts';
 import type { NetworkSpec } from '../wire/gen/specs.ts';
 import type { Control } from './cluster.ts';
+import { FACTS, hasFact } from '../model/nodes/facts.ts';
 
 export const WHY_NOT_ATTACHABLE =
   "on Skein's nodes, only tasks can join a cluster network. " +
@@ -16,8 +16,7 @@ export async function attachableWarnings(
     .map(({ annotations }) => annotations.name);
   if (names.length === 0) return [];
   const { nodes } = await control.ListNodes({});
-  const plugins = nodes.flatMap(({ description }) => description?.engine?.plugins ?? []);
-  if (!plugins.some(({ type, name }) => type === RUNTIME_PLUGIN && name === 'docker')) return [];
+  if (!nodes.some((node) => hasFact(node, FACTS.runtime, 'docker'))) return [];
   return names.map(
     (name) =>
       `network ${name} is attachable, but "docker run --network" will fail: ${WHY_NOT_ATTACHABLE}`,

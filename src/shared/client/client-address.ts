@@ -1,15 +1,14 @@
 /** Why the tasks of a service will see the visitors of its published ports with a private address (MNG31). */
 import {
-  CLIENT_ADDRESS_ERROR_PLUGIN,
   CLIENT_ADDRESS_LABEL,
-  CLIENT_ADDRESS_PLUGIN,
   keepsClientAddress,
   NO_VISITORS,
 } from '../model/networks/client-address.ts';
 import { constraintTest } from '../model/placement/constraints.ts';
 import { isLoopback } from '../model/nodes/engines.ts';
-import { pluginOf, RUNTIME_LABEL } from '../model/nodes/plugins.ts';
+import { RUNTIME_LABEL } from '../model/nodes/plugins.ts';
 import { addressesOf, portOptionsOf } from '../model/networks/port-options.ts';
+import { factOf, FACTS } from '../model/nodes/facts.ts';
 import type { Node } from '../wire/gen/objects.ts';
 import { type NetworkSpec, NodeSpecAvailability, type ServiceSpec } from '../wire/gen/specs.ts';
 import { NodeStatusState, type PortConfig, PortConfigPublishMode } from '../wire/gen/types.ts';
@@ -30,11 +29,11 @@ export const visitedPorts = ({ endpoint, annotations }: ServiceSpec): readonly P
 
 function lossOnNodes({ task }: ServiceSpec, nodes: readonly Node[]): AddressLoss | undefined {
   // Every node receives connections, whatever its availability.
-  const old = nodes.filter((node) => pluginOf(node, CLIENT_ADDRESS_PLUGIN) === undefined);
+  const old = nodes.filter((node) => factOf(node, FACTS.clientAddress) === undefined);
   if (old.length > 0) return { cause: 'old-nodes', nodes: old };
   const fits = constraintTest(task.placement?.constraints ?? []);
   for (const node of nodes) {
-    const problem = pluginOf(node, CLIENT_ADDRESS_ERROR_PLUGIN);
+    const problem = factOf(node, FACTS.clientAddressError);
     if (problem === undefined || node.spec.availability === NodeSpecAvailability.DRAIN) continue;
     if (fits(node)) return { cause: 'unable-node', node, problem };
   }
@@ -53,8 +52,7 @@ export function addressLoss(
     ({ status, description }) =>
       status.state !== NodeStatusState.DOWN && description?.engine !== undefined,
   );
-  if (nodes.every((node) => pluginOf(node, CLIENT_ADDRESS_PLUGIN) === NO_VISITORS))
-    return undefined;
+  if (nodes.every((node) => factOf(node, FACTS.clientAddress) === NO_VISITORS)) return undefined;
   if (labels[RUNTIME_LABEL] === 'process') return { cause: 'process' };
   const networks = [...spec.task.networks, ...spec.networks].map(({ target }) => networkOf(target));
   if (networks.length > 0 && networks.every((network) => network?.internal))

@@ -1,15 +1,15 @@
 /** Services that no node of the cluster could ever run are refused before anything tries. */
-import { RUNTIME_NONE, RUNTIME_PLUGIN } from '../model/nodes/plugins.ts';
+import { RUNTIME_NONE } from '../model/nodes/plugins.ts';
 import type { Node } from '../wire/gen/objects.ts';
 import { NodeSpecAvailability, type ServiceSpec } from '../wire/gen/specs.ts';
 import type { Control } from './cluster.ts';
 import { containerOf } from '../spec/edit.ts';
 import { type Diagnosis, serviceObject, skeinCommand } from './diagnosis/diagnosis.ts';
 import { ClientError } from './errors.ts';
+import { factOf, FACTS } from '../model/nodes/facts.ts';
 
 /** What a node runs tasks as; a stock engine says nothing of it. */
-const runtimeOf = ({ description }: Node): string =>
-  description?.engine?.plugins.find(({ type }) => type === RUNTIME_PLUGIN)?.name ?? 'docker';
+const runtimeOf = (node: Node): string => factOf(node, FACTS.runtime) ?? 'docker';
 
 export function hasCommand(spec: ServiceSpec): boolean {
   const { command, args } = containerOf(spec);

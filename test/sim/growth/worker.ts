@@ -1,12 +1,6 @@
 /** A Skein worker that follows every feed, and whose tasks start and stop at once. */
 import { FEED_REQUESTS } from '../../../src/main/network/mesh/feed-requests.ts';
-import {
-  MESH_PLUGIN,
-  TUNNEL_PLUGIN,
-  VIRTUAL_IP_PLUGIN,
-} from '../../../src/shared/model/nodes/engines.ts';
-import { HOST_MTU_PLUGIN } from '../../../src/shared/model/networks/network-mtu.ts';
-import { HOST_PLUGIN, RUNTIME_PLUGIN } from '../../../src/shared/model/nodes/plugins.ts';
+import { FACTS } from '../../../src/shared/model/nodes/facts.ts';
 import { edgeRequest } from '../../../src/shared/model/routes/edge-backends.ts';
 import type { AssignmentsMessage } from '../../../src/shared/wire/gen/dispatcher.ts';
 import { SERVICES } from '../../../src/shared/wire/gen/services.ts';
@@ -38,12 +32,12 @@ export class Worker {
     this.#session = new AbortController();
     const plugins = [
       { type: 'Network', name: 'overlay' },
-      { type: RUNTIME_PLUGIN, name: 'docker' },
-      { type: HOST_PLUGIN, name: `engine-${this.id}` },
-      { type: HOST_MTU_PLUGIN, name: '1500' },
-      { type: TUNNEL_PLUGIN, name: 'vxlan' },
-      { type: MESH_PLUGIN, name: `${this.#address}:7947` },
-      { type: VIRTUAL_IP_PLUGIN, name: 'nftables' },
+      { type: FACTS.runtime, name: 'docker' },
+      { type: FACTS.host, name: `engine-${this.id}` },
+      { type: FACTS.hostMtu, name: '1500' },
+      { type: FACTS.tunnel, name: 'vxlan' },
+      { type: FACTS.mesh, name: `${this.#address}:7947` },
+      { type: FACTS.virtualIp, name: 'nftables' },
     ];
     const description = { hostname: this.id, engine: { plugins } };
     let isOpen = false;

@@ -7,7 +7,7 @@ import { believeMounts } from '../../../src/main/workloads/volumes/node-data/rep
 import { checkChange } from '../../../src/shared/client/consequences/check.ts';
 import { planDeploy } from '../../../src/shared/client/deploy/plan/plan.ts';
 import { planRollback } from '../../../src/shared/client/deploy/rollback/rollback.ts';
-import { RUNTIME_PLUGIN } from '../../../src/shared/model/nodes/plugins.ts';
+import { FACTS } from '../../../src/shared/model/nodes/facts.ts';
 import { withContainer } from '../../../src/shared/spec/edit.ts';
 import { ReportMountsRequest } from '../../../src/shared/wire/gen/mounts.ts';
 import { NodeDescription } from '../../../src/shared/wire/gen/types.ts';
@@ -29,7 +29,7 @@ async function withImageVolume(isWritten = true, tag = '1'): Promise<Shop> {
   const writtenVolumes = isWritten ? [{ target: '/data', volume }] : [];
   const tasks = [{ taskId: task.id, anonymousTargets: ['/data'], isWatched: true, writtenVolumes }];
   await shop.nodes.write((tx) => {
-    const plugins = [{ type: RUNTIME_PLUGIN, name: 'docker' }];
+    const plugins = [{ type: FACTS.runtime, name: 'docker' }];
     const description = NodeDescription.create({ hostname: engine.id, engine: { plugins } });
     tx.nodes.update({ ...(tx.nodes.get(engine.id) ?? assert.fail()), description });
     const env = { ...realEnv, nowMs: shop.nodes.stage.nowMs };

@@ -5,6 +5,7 @@
 import { RpcError } from '../../../src/shared/rpc/errors.ts';
 import { StoreError } from '../../../src/main/cluster/store/transaction.ts';
 import { withEngineOutage } from '../../../src/shared/model/nodes/engine-outage.ts';
+import { FACTS } from '../../../src/shared/model/nodes/facts.ts';
 import { durationMs, timestampOf } from '../../../src/shared/model/time.ts';
 import {
   AssignmentChangeAssignmentAction,
@@ -20,7 +21,6 @@ import {
 } from '../../../src/shared/wire/gen/types.ts';
 import type { SimulatedLeader } from '../leader/leader.ts';
 import type { World } from '../world.ts';
-import { RUNTIME_PLUGIN } from '../../../src/shared/model/nodes/plugins.ts';
 import { RUN_LABEL } from '../../../src/shared/model/services/runs.ts';
 
 export type Container = {
@@ -137,7 +137,7 @@ export class SimulatedEngine {
   async #session(): Promise<void> {
     const { world, leader } = this.#around;
     const { calls } = leader();
-    const plugins = this.isSkein ? [{ type: RUNTIME_PLUGIN, name: 'docker' }] : [];
+    const plugins = this.isSkein ? [{ type: FACTS.runtime, name: 'docker' }] : [];
     const sound = NodeDescription.create({
       hostname: this.id,
       engine: {

@@ -9,7 +9,7 @@ import { NodeVolumes } from '../../../src/main/workloads/volumes/node-volumes.ts
 import { setMode } from '../../../src/main/workloads/volumes/operations.ts';
 import { splitOf } from '../../../src/main/workloads/volumes/split.ts';
 import { updatePolicy, volumeRecords } from '../../../src/main/workloads/volumes/stored.ts';
-import { MOUNTS_PLUGIN } from '../../../src/shared/model/data/mount-labels.ts';
+import { FACTS } from '../../../src/shared/model/nodes/facts.ts';
 import { CreateRunRequest } from '../../../src/shared/wire/gen/runs.ts';
 import { NodeSpecAvailability } from '../../../src/shared/wire/gen/specs.ts';
 import { MountType } from '../../../src/shared/wire/gen/types.ts';
@@ -35,7 +35,7 @@ class Lab extends MovingCluster {
     lab.stage.leader().inventory = lab.nodes;
     lab.onStart = () => undefined;
     for (const engine of lab.engines) {
-      engine.plugins = [{ type: MOUNTS_PLUGIN, name: 'paths' }];
+      engine.plugins = [{ type: FACTS.mounts, name: 'paths' }];
       if (engine.id in data) engine.volumes.set('data', data[engine.id]!);
     }
     for (const id of silent) lab.silent.add(id);

@@ -15,7 +15,6 @@ import { DEFAULTS_LABEL } from '../../../src/shared/model/compose-defaults.ts';
 import { withNeeds } from '../../../src/shared/model/depends-on.ts';
 import { BIND_LABEL, VOLUMES_FROM_LABEL } from '../../../src/shared/model/data/node-data.ts';
 import { NODE_MESSAGE } from '../../../src/shared/model/nodes/node-status.ts';
-import { RUNTIME_PLUGIN } from '../../../src/shared/model/nodes/plugins.ts';
 import {
   AdoptDirectoryRequest,
   ReportMountsRequest,
@@ -37,6 +36,7 @@ import { whyTiedDown } from '../../../src/main/workloads/volumes/moves/bind-ties
 import { leftFiles } from '../../../src/main/workloads/volumes/moves/left-files.ts';
 import { volumeRecords } from '../../../src/main/workloads/volumes/stored.ts';
 import { mountLabelKey } from '../../../src/shared/model/data/mount-labels.ts';
+import { FACTS } from '../../../src/shared/model/nodes/facts.ts';
 import { PlannedChange } from '../../../src/shared/wire/gen/consequences.ts';
 import { VolumeRecordState } from '../../../src/shared/wire/gen/volume_records.ts';
 import { Secret } from '../../../src/shared/wire/gen/objects.ts';
@@ -485,7 +485,7 @@ async function withImageVolume(historyLimit?: number, options?: Options) {
   const opened = await withDb({ mounts: [], ...options }, historyLimit);
   const { cluster, report, running } = opened;
   await cluster.write((tx) => {
-    const engine = { plugins: [{ type: RUNTIME_PLUGIN, name: 'docker' }] };
+    const engine = { plugins: [{ type: FACTS.runtime, name: 'docker' }] };
     for (const node of tx.nodes.all()) {
       tx.nodes.update({
         ...node,

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { adopt, reset, setMode } from '../../../src/main/workloads/volumes/operations.ts';
 import { volumeRecords } from '../../../src/main/workloads/volumes/stored.ts';
 import { GUARD_OPTION } from '../../../src/shared/model/data/volume-guard.ts';
-import { HOST_PLUGIN } from '../../../src/shared/model/nodes/plugins.ts';
+import { FACTS } from '../../../src/shared/model/nodes/facts.ts';
 import { NodeSpecAvailability } from '../../../src/shared/wire/gen/specs.ts';
 import {
   NodeDescription,
@@ -163,7 +163,7 @@ test('[VOL3] on a host that has joined again, the wait names the node to remove'
       const node = tx.nodes.get(id)!;
       const plugins = [
         ...(node.description?.engine?.plugins ?? []),
-        { type: HOST_PLUGIN, name: 'same' },
+        { type: FACTS.host, name: 'same' },
       ];
       const description = NodeDescription.create({ ...node.description, engine: { plugins } });
       tx.nodes.update({ ...node, description, status: { ...node.status, addr: '10.0.0.1' } });

@@ -3,8 +3,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { adopt, remove, setMode } from '../../../src/main/workloads/volumes/operations.ts';
 import { volumeRecords } from '../../../src/main/workloads/volumes/stored.ts';
-import { RUNTIME_PLUGIN } from '../../../src/shared/model/nodes/plugins.ts';
 import { parseMode } from '../../../src/shared/model/data/volumes.ts';
+import { FACTS } from '../../../src/shared/model/nodes/facts.ts';
 import { shellWords } from '../../../src/shared/spec/syntax/words.ts';
 import { NodeSpecAvailability } from '../../../src/shared/wire/gen/specs.ts';
 import { MountType, NodeDescription } from '../../../src/shared/wire/gen/types.ts';
@@ -113,7 +113,7 @@ for (const [choice, count] of [
       mounts: [{ type: MountType.BIND, source: '/srv/up', target: '/up' }],
     });
     assert.deepEqual(await lab.problems(), [], 'on Docker Engines it may be a network file system');
-    const engine = { plugins: [{ type: RUNTIME_PLUGIN, name: 'docker' }] };
+    const engine = { plugins: [{ type: FACTS.runtime, name: 'docker' }] };
     await lab.cluster.write((tx) => {
       for (const node of Array.from(tx.nodes.all()))
         tx.nodes.update({

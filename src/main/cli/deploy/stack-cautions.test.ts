@@ -1,12 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { RUNTIME_PLUGIN } from '../../../shared/model/nodes/plugins.ts';
-import { MESH_PLUGIN } from '../../../shared/model/nodes/engines.ts';
 import { Node } from '../../../shared/wire/gen/objects.ts';
 import { NodeStatusState } from '../../../shared/wire/gen/types.ts';
 import { readCompose, withFiles } from '../../../shared/stack/testing/compose.ts';
 import { withCluster } from '../connection.ts';
 import { openPorts, socketNotes } from '../../../shared/client/deploy/warnings/cautions.ts';
+import { FACTS } from '../../../shared/model/nodes/facts.ts';
 import { openControlSocket } from '../testing/control-socket.ts';
 
 const status = { state: NodeStatusState.READY, addr: '10.0.0.1' };
@@ -15,7 +14,7 @@ const node = (id: string, plugins: Readonly<Record<string, string>>): Node => {
   return Node.create({ id, status, description: { engine: { plugins: list } } });
 };
 const ENGINE = node('engine', { Network: 'overlay' });
-const OURS = node('ours', { [RUNTIME_PLUGIN]: 'docker', [MESH_PLUGIN]: '7947' });
+const OURS = node('ours', { [FACTS.runtime]: 'docker', [FACTS.mesh]: '7947' });
 
 const { services } = readCompose(
   [

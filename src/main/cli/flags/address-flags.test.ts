@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { MESH_PLUGIN } from '../../../shared/model/nodes/engines.ts';
 import { publicAddresses } from '../../../shared/model/networks/public-addresses.ts';
+import { FACTS } from '../../../shared/model/nodes/facts.ts';
 import { Node } from '../../../shared/wire/gen/objects.ts';
 import { publicAddressPlugins } from '../../network/mesh/host-addresses.ts';
 import { advertiseAddrOf, publicAddrChange } from './address-flags.ts';
@@ -16,7 +16,7 @@ const TEMPORARY = '20010db8000000000000000000000007 02 40 00 01     eth0\n';
 
 function found(listener: string, flags: readonly string[] = [], mesh = '10.0.0.1:7947'): string {
   const plugins = [
-    { type: MESH_PLUGIN, name: mesh },
+    { type: FACTS.mesh, name: mesh },
     ...publicAddressPlugins([listener], INTERFACES, TEMPORARY),
   ];
   const labels = flags.reduce((before, text) => publicAddrChange(text)(before), {});

@@ -1,7 +1,7 @@
 /** Carries out the plan of `cluster upgrade`, one node at a time. */
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import { nodeName } from '../../../shared/client/diagnosis/diagnosis.ts';
-import { faultOf, TRAFFIC_PLUGIN } from '../../../shared/model/nodes/node-faults.ts';
+import { factOf, FACTS } from '../../../shared/model/nodes/facts.ts';
 import { nodeVersion } from '../../../shared/model/nodes/node-version.ts';
 import { isReady } from '../../../shared/model/states.ts';
 import { unlockKeyText } from '../../../shared/model/unlock-key.ts';
@@ -160,9 +160,8 @@ export class Upgrade {
       const current = health.nodes.find(({ id }) => id === node.id) ?? node;
       const version = nodeVersion(current);
       if (version !== build.reported) return `the node reports the version "${version}"`;
-      const fault = faultOf(current.description, TRAFFIC_PLUGIN);
-      if (fault !== undefined && faultOf(node.description, TRAFFIC_PLUGIN) === undefined)
-        return fault;
+      const fault = factOf(current, FACTS.trafficFault);
+      if (fault !== undefined && factOf(node, FACTS.trafficFault) === undefined) return fault;
       // The leader keeps the report of the previous process until the new one sends its own.
       const { listeningPorts } = await inspectHost(host.address);
       const closed = ports.find(

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { Parser } from '@oclif/core';
-import { MESH_PLUGIN } from '../../../shared/model/nodes/engines.ts';
+import { FACTS } from '../../../shared/model/nodes/facts.ts';
 import { Node } from '../../../shared/wire/gen/objects.ts';
 import { StatusResponse } from '../../../shared/wire/gen/operations.ts';
 import { NodeStatusState } from '../../../shared/wire/gen/types.ts';
@@ -23,7 +23,7 @@ async function setUp(t: TestContext, ...words: string[]) {
 const nodeThatIs = (state: NodeStatusState): Node =>
   Node.create({
     status: { state, addr: '10.0.0.1' },
-    description: { hostname: 'three', engine: { plugins: [{ type: MESH_PLUGIN, name: '7947' }] } },
+    description: { hostname: 'three', engine: { plugins: [{ type: FACTS.mesh, name: '7947' }] } },
   });
 
 test('a node that cluster apply has started is not reported as an existing one', async (t) => {

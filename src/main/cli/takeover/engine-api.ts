@@ -3,9 +3,9 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type Docker from 'dockerode';
 import * as v from 'valibot';
-import { RUNTIME_PLUGIN } from '../../../shared/model/nodes/plugins.ts';
 import { CommandError } from '../command-error.ts';
 import { engineClient } from '../../../shared/host/docker/client.ts';
+import { FACTS } from '../../../shared/model/nodes/facts.ts';
 import { findEngine } from '../docker/engine.ts';
 import type { SwarmFacts } from './core/obstacles.ts';
 import type { ServiceFacts } from './core/service-findings.ts';
@@ -53,7 +53,7 @@ const Nodes = v.array(
 
 function engineManagers(nodes: v.InferOutput<typeof Nodes>): SwarmFacts['managers'] {
   return nodes.flatMap(({ ID, ManagerStatus: status, Description: { Hostname, Engine } }) => {
-    if (!status || Engine.Plugins?.some(({ Type }) => Type === RUNTIME_PLUGIN)) return [];
+    if (!status || Engine.Plugins?.some(({ Type }) => Type === FACTS.runtime)) return [];
     const isReached = status.Reachability === 'reachable';
     // A Skein manager that was started a moment ago has not described itself yet.
     if (Hostname === '' && isReached) return [];

@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { VERSION_PLUGIN } from '../../../shared/model/nodes/node-version.ts';
-import { RUNTIME_PLUGIN } from '../../../shared/model/nodes/plugins.ts';
+import { FACTS } from '../../../shared/model/nodes/facts.ts';
 import { Node } from '../../../shared/wire/gen/objects.ts';
 import { noLink } from './no-link.ts';
 
@@ -11,8 +10,8 @@ const messageFor = (...types: readonly string[]): string => {
 };
 
 test('a node without a link is advised to upgrade only if its version may have no links', () => {
-  const current = messageFor(RUNTIME_PLUGIN, VERSION_PLUGIN);
+  const current = messageFor(FACTS.runtime, FACTS.version);
   assert.match(current, /^node n1 is not connected .* try again/);
   assert.doesNotMatch(current, /upgrade/);
-  assert.match(messageFor(RUNTIME_PLUGIN), /upgrade it/);
+  assert.match(messageFor(FACTS.runtime), /upgrade it/);
 });

@@ -1,12 +1,11 @@
 /** `skein stack rm --volumes`. The test answers for node m1. */
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { MOUNTS_PLUGIN } from '../../../shared/model/data/mount-labels.ts';
 import { DIRECTORY_ORIGIN_LABEL } from '../../../shared/model/data/sent-archives.ts';
-import { RUNTIME_PLUGIN } from '../../../shared/model/nodes/plugins.ts';
 import { UpdateServiceRequestRollback } from '../../../shared/wire/gen/control.ts';
 import { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import { storedImageReference } from '../../../shared/model/images/stored-images.ts';
+import { FACTS } from '../../../shared/model/nodes/facts.ts';
 import { VolumeBackupState } from '../../../shared/wire/gen/backups.ts';
 import { ImageRecord } from '../../../shared/wire/gen/images.ts';
 import { BindRecord, ServiceMountsRecord } from '../../../shared/wire/gen/mounts.ts';
@@ -35,7 +34,7 @@ const [M1, W1] = [
 const ANONYMOUS = 'a'.repeat(64);
 const labelsOf = (stack: string) => ({ 'com.docker.stack.namespace': stack });
 
-const DOCKER = { type: RUNTIME_PLUGIN, name: 'docker' };
+const DOCKER = { type: FACTS.runtime, name: 'docker' };
 
 type Mounted = { own?: string[]; external?: string[]; sent?: string[]; image?: string };
 
@@ -62,7 +61,7 @@ function specOf(name: string, stack: string, mounted: Mounted): ServiceSpec {
 }
 
 async function openLab(t: TestContext) {
-  const engine = { plugins: [DOCKER, { type: MOUNTS_PLUGIN, name: 'previews' }] };
+  const engine = { plugins: [DOCKER, { type: FACTS.mounts, name: 'previews' }] };
   const socket = await openControlSocket({
     nodes: [Node.create({ id: M1.nodeId, status: ready, description: { hostname: 'm1', engine } })],
   });

@@ -1,5 +1,5 @@
 /** Stack `shop`, whose services each run a task with an anonymous volume, by default on node `manager`. */
-import { RUNTIME_PLUGIN } from '../../../shared/model/nodes/plugins.ts';
+import { FACTS } from '../../../shared/model/nodes/facts.ts';
 import { ReportMountsRequest } from '../../../shared/wire/gen/mounts.ts';
 import { Node, Service, Task } from '../../../shared/wire/gen/objects.ts';
 import { MountType, NodeStatusState, TaskState } from '../../../shared/wire/gen/types.ts';
@@ -11,7 +11,7 @@ export const nodeWithDocker = (engineVersion: string): Node =>
   Node.create({
     id: 'manager',
     status: { state: NodeStatusState.READY },
-    description: { engine: { engineVersion, plugins: [{ type: RUNTIME_PLUGIN, name: 'docker' }] } },
+    description: { engine: { engineVersion, plugins: [{ type: FACTS.runtime, name: 'docker' }] } },
   });
 
 /** Returns a function that reports the task's first write. */

@@ -2,7 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { until } from '../../../../test/support/until.ts';
-import { RUNTIME_PLUGIN } from '../../../shared/model/nodes/plugins.ts';
+import { FACTS } from '../../../shared/model/nodes/facts.ts';
+import type { Plugin } from '../../../shared/model/nodes/plugins.ts';
 import type { Encoded } from '../../../shared/rpc/service.ts';
 import { EdgeUpdate, EdgeService as RoutedService } from '../../../shared/wire/gen/edge.ts';
 import { Node, Service, Task } from '../../../shared/wire/gen/objects.ts';
@@ -13,10 +14,9 @@ import { silentLog } from '../../log.ts';
 import { openMemoryStore } from '../../cluster/store/testing/memory-log.ts';
 import { EdgeService } from './edge-service.ts';
 import { edgeBackends } from './testing/backends.ts';
-import { MESH_PLUGIN } from '../../../shared/model/nodes/engines.ts';
 
 const TIMEOUT_MS = 20_000;
-const SKEIN = [{ type: RUNTIME_PLUGIN, name: 'docker' }];
+const SKEIN: Plugin[] = [{ type: FACTS.runtime, name: 'docker' }];
 const ENGINE = [{ type: 'Network', name: 'overlay' }];
 
 const callerOf = (nodeId: string) => ({
@@ -118,7 +118,7 @@ test('[EDG60] a task that is being replaced is a backend only while its service 
   const { store } = openMemoryStore(realEnv);
   await store.update((tx) =>
     ['a', 'b'].forEach((id) =>
-      tx.nodes.create(node(id, [...SKEIN, { type: MESH_PLUGIN, name: '7948' }], 'yes')),
+      tx.nodes.create(node(id, [...SKEIN, { type: FACTS.mesh, name: '7948' }], 'yes')),
     ),
   );
   const add = async (nodeId: string, desiredState: TaskState) => {

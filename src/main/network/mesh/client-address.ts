@@ -1,19 +1,16 @@
 /** What a node reports about clients' addresses, for the plan of a deploy (MNG31). */
 import { clientAddressProblem } from '../../../shared/host/peers/client-address.ts';
-import {
-  CLIENT_ADDRESS_ERROR_PLUGIN,
-  CLIENT_ADDRESS_PLUGIN,
-  NO_VISITORS,
-} from '../../../shared/model/networks/client-address.ts';
-import { isLoopback, VIRTUAL_IP_PLUGIN } from '../../../shared/model/nodes/engines.ts';
-import { type Plugin, RUNTIME_PLUGIN } from '../../../shared/model/nodes/plugins.ts';
+import { NO_VISITORS } from '../../../shared/model/networks/client-address.ts';
+import { isLoopback } from '../../../shared/model/nodes/engines.ts';
+import { FACTS } from '../../../shared/model/nodes/facts.ts';
+import type { Plugin } from '../../../shared/model/nodes/plugins.ts';
 
 function problemOf(plugins: readonly Plugin[]): string {
   const runs = (runtime: string): boolean =>
-    plugins.some(({ type, name }) => type === RUNTIME_PLUGIN && name === runtime);
+    plugins.some(({ type, name }) => type === FACTS.runtime && name === runtime);
   if (!runs('docker')) return runs('process') ? 'its tasks are not containers' : '';
   // The kernel applies NAT only while some table has a NAT chain, as those of the virtual IPs do.
-  if (plugins.some(({ type }) => type === VIRTUAL_IP_PLUGIN)) return clientAddressProblem();
+  if (plugins.some(({ type }) => type === FACTS.virtualIp)) return clientAddressProblem();
   return 'it needs root, nft and a Docker Engine whose bridges are on its host';
 }
 
@@ -24,7 +21,7 @@ export function clientAddressPlugins(
 ): readonly Plugin[] {
   const problem = problemOf(plugins);
   return [
-    { type: CLIENT_ADDRESS_PLUGIN, name: publish.every(isLoopback) ? NO_VISITORS : 'public' },
-    ...(problem === '' ? [] : [{ type: CLIENT_ADDRESS_ERROR_PLUGIN, name: problem }]),
+    { type: FACTS.clientAddress, name: publish.every(isLoopback) ? NO_VISITORS : 'public' },
+    ...(problem === '' ? [] : [{ type: FACTS.clientAddressError, name: problem }]),
   ];
 }

@@ -1,9 +1,8 @@
 /** Which tasks the leader reports as abandoned, over a store in memory. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { TUNNEL_PLUGIN, VIRTUAL_IP_PLUGIN } from '../../../shared/model/nodes/engines.ts';
+import { FACTS } from '../../../shared/model/nodes/facts.ts';
 import { NODE_MESSAGE } from '../../../shared/model/nodes/node-status.ts';
-import { HOST_PLUGIN } from '../../../shared/model/nodes/plugins.ts';
 import { Node, Service, Task } from '../../../shared/wire/gen/objects.ts';
 import { MountType, NodeStatusState, TaskState } from '../../../shared/wire/gen/types.ts';
 import { VolumeMode, VolumeRecord } from '../../../shared/wire/gen/volume_records.ts';
@@ -16,9 +15,9 @@ import { NetworkFollower, networkIndexOf } from './testing/networks.ts';
 function nodeOf(id: string, addr: string): Node {
   const plugins = [
     { type: 'Mesh', name: '7947' },
-    { type: HOST_PLUGIN, name: id },
-    { type: TUNNEL_PLUGIN, name: 'vxlan' },
-    { type: VIRTUAL_IP_PLUGIN, name: 'nftables' },
+    { type: FACTS.host, name: id },
+    { type: FACTS.tunnel, name: 'vxlan' },
+    { type: FACTS.virtualIp, name: 'nftables' },
   ];
   return Node.create({
     id,

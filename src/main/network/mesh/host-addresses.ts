@@ -1,19 +1,13 @@
 /** The addresses from which this host may send to other nodes, and at which clients reach it. */
 import { existsSync, readFileSync } from 'node:fs';
 import { networkInterfaces } from 'node:os';
-import {
-  HOST_ADDRESS_PLUGIN,
-  sourceOf,
-  SOURCES_MAX,
-} from '../../../shared/model/networks/mesh-sources.ts';
+import { sourceOf, SOURCES_MAX } from '../../../shared/model/networks/mesh-sources.ts';
 import { formatAddress } from '../../../shared/model/addresses.ts';
 import { isPublicIpv4 } from '../../../shared/model/networks/network-encryption.ts';
-import {
-  isPublicIpv6,
-  PUBLIC_ADDRESS_PLUGIN,
-} from '../../../shared/model/networks/public-addresses.ts';
+import { isPublicIpv6 } from '../../../shared/model/networks/public-addresses.ts';
 import type { Plugin } from '../../../shared/model/nodes/plugins.ts';
 import { isDockerBridge } from '../../../shared/model/networks/tunnels.ts';
+import { FACTS } from '../../../shared/model/nodes/facts.ts';
 
 const HOST_OR_LINK_LOCAL = /^(?:127\.|::1$|169\.254\.|fe80:)/;
 
@@ -34,7 +28,7 @@ export function hostAddressPlugins(
     .flatMap(({ address }) => sourceOf(address)?.split('/', 1) ?? []);
   return [...new Set(addresses)]
     .slice(0, SOURCES_MAX.ofNode)
-    .map((name) => ({ type: HOST_ADDRESS_PLUGIN, name }));
+    .map((name) => ({ type: FACTS.hostAddress, name }));
 }
 
 const IPV6_TABLE = '/proc/net/if_inet6';
@@ -63,6 +57,6 @@ export function publicAddressPlugins(
     return host === '::' ? own : host;
   });
   return [served.find(isPublicIpv4), served.find(isPublicIpv6)].flatMap((name) =>
-    name === undefined ? [] : { type: PUBLIC_ADDRESS_PLUGIN, name },
+    name === undefined ? [] : { type: FACTS.publicAddress, name },
   );
 }

@@ -20,17 +20,9 @@ import {
 } from '../../../shared/model/networks/named-places.ts';
 import { hasComposeDefaults } from '../../../shared/model/compose-defaults.ts';
 import { engineOutageOf } from '../../../shared/model/nodes/engine-outage.ts';
-import { RESOLVER_PLUGIN } from '../../../shared/model/nodes/node-faults.ts';
 import { isPublicListener } from '../../../shared/model/networks/public-addresses.ts';
 import { printable } from '../../../shared/restic/output.ts';
-import {
-  isLoopback,
-  KEEPS_SOURCE,
-  MESH_PLUGIN,
-  NFTABLES_ERROR_PLUGIN,
-  TUNNEL_PLUGIN,
-  VIRTUAL_IP_PLUGIN,
-} from '../../../shared/model/nodes/engines.ts';
+import { isLoopback, KEEPS_SOURCE } from '../../../shared/model/nodes/engines.ts';
 import { Task } from '../../../shared/wire/gen/objects.ts';
 import {
   type NodeDescription,
@@ -58,6 +50,7 @@ import type { MeshFile } from './mesh-file.ts';
 import type { StatusUpdate, StoredTask } from '../../orchestration/agent/tasks.ts';
 import type { Channel } from '../../cluster/rpc/client.ts';
 import { DRAIN_LABEL } from '../../../shared/model/networks/port-options.ts';
+import { FACTS } from '../../../shared/model/nodes/facts.ts';
 import { parseTimerMs } from '../../../shared/model/quantities.ts';
 import { isBackend } from '../../../shared/model/tasks/task-condition.ts';
 import { hostAddressPlugins, publicAddressPlugins } from './host-addresses.ts';
@@ -254,7 +247,7 @@ export class NodeMesh {
     if (port === 0 || engine === undefined) return description;
     const { listen, advertise, publish, edge } = this.#options.settings;
     const name = advertise === undefined ? String(port) : hostPort(advertise, port);
-    const plugins = [...engine.plugins, { type: MESH_PLUGIN, name }];
+    const plugins = [...engine.plugins, { type: FACTS.mesh, name }];
     if (!isLoopback(listen.host)) {
       const routed = [...(edge?.https ?? []), ...(edge?.http ?? [])].map(({ host }) => host);
       this.#addresses ??= [
@@ -265,19 +258,19 @@ export class NodeMesh {
     }
     plugins.push(...wireGuardKeyPlugins(plugins, this.#options.security.identity));
     // Only a node that can have tunnels has the engine's bridges in its own network namespace.
-    const hasBridges = plugins.some(({ type }) => type === TUNNEL_PLUGIN);
+    const hasBridges = plugins.some(({ type }) => type === FACTS.tunnel);
     if (hasBridges || this.#options.runsContainers === true) {
       const { canServeVirtualIps, problem: failure } = await this.#thread.nftables();
       const problem = failure || this.#nftTrial;
       // Used by the next description: the self-test must not delay the node's start.
       void programStatus('nft').then((status) => (this.#nftTrial = status.problem));
       if (hasBridges && canServeVirtualIps)
-        plugins.push({ type: VIRTUAL_IP_PLUGIN, name: 'nftables' }, KEEPS_SOURCE);
-      if (problem !== '') plugins.push({ type: NFTABLES_ERROR_PLUGIN, name: printable(problem) });
+        plugins.push({ type: FACTS.virtualIp, name: 'nftables' }, KEEPS_SOURCE);
+      if (problem !== '') plugins.push({ type: FACTS.nftablesError, name: printable(problem) });
     }
     const { resolverProblem } = this.#thread;
     if (resolverProblem !== '')
-      plugins.push({ type: RESOLVER_PLUGIN, name: printable(resolverProblem) });
+      plugins.push({ type: FACTS.resolverFault, name: printable(resolverProblem) });
     plugins.push(...clientAddressPlugins(plugins, publish));
     return { ...description, engine: { ...engine, plugins } };
   }

@@ -3,9 +3,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { isDeepStrictEqual } from 'node:util';
 import { until } from '../../../../test/support/until.ts';
-import { TUNNEL_PLUGIN, VIRTUAL_IP_PLUGIN } from '../../../shared/model/nodes/engines.ts';
+import { FACTS } from '../../../shared/model/nodes/facts.ts';
 import { NODE_MESSAGE } from '../../../shared/model/nodes/node-status.ts';
-import { HOST_PLUGIN } from '../../../shared/model/nodes/plugins.ts';
 import { CAUSE_WORDS } from '../../../shared/model/tasks/task-cause.ts';
 import { EdgeService } from '../../../shared/wire/gen/edge.ts';
 import { Node, Service, Task } from '../../../shared/wire/gen/objects.ts';
@@ -29,9 +28,9 @@ function populate(tx: Transaction): void {
   for (const [at, [id, host]] of Object.entries(hosts).entries()) {
     const plugins = [
       { type: 'Mesh', name: '7947' },
-      { type: HOST_PLUGIN, name: host },
-      { type: TUNNEL_PLUGIN, name: 'vxlan' },
-      { type: VIRTUAL_IP_PLUGIN, name: 'nftables' },
+      { type: FACTS.host, name: host },
+      { type: FACTS.tunnel, name: 'vxlan' },
+      { type: FACTS.virtualIp, name: 'nftables' },
     ];
     const status = { state: READY, addr: `10.9.0.${at + 1}` };
     tx.nodes.create(Node.create({ id, status, description: { engine: { plugins } } }));

@@ -5,11 +5,8 @@
 import { createPrivateKey, createPublicKey, hkdfSync } from 'node:crypto';
 import type { WireGuardKeys } from '../../../shared/lanes/mesh.ts';
 import type { Plugin } from '../../../shared/model/nodes/plugins.ts';
-import {
-  TUNNEL_PLUGIN,
-  WIREGUARD_KEY_PLUGIN,
-  WIREGUARD_TUNNEL,
-} from '../../../shared/model/nodes/engines.ts';
+import { WIREGUARD_TUNNEL } from '../../../shared/model/nodes/engines.ts';
+import { FACTS } from '../../../shared/model/nodes/facts.ts';
 import type { NodeIdentity } from '../../cluster/ca/security-context.ts';
 
 const KEY_BYTES = 32;
@@ -47,7 +44,7 @@ export function wireGuardKeyPlugins(
   plugins: readonly Plugin[],
   { credentials }: NodeIdentity,
 ): readonly Plugin[] {
-  return plugins.some(({ type, name }) => type === TUNNEL_PLUGIN && name === WIREGUARD_TUNNEL)
-    ? [{ type: WIREGUARD_KEY_PLUGIN, name: wireGuardKeys(credentials.keyPem).publicKey }]
+  return plugins.some(({ type, name }) => type === FACTS.tunnel && name === WIREGUARD_TUNNEL)
+    ? [{ type: FACTS.wireGuardKey, name: wireGuardKeys(credentials.keyPem).publicKey }]
     : [];
 }

@@ -3,9 +3,10 @@
  * that it is listed, and rejects assigned tasks with an explanation.
  */
 import { arch, hostname } from 'node:os';
-import { RUNTIME_NONE, RUNTIME_PLUGIN } from '../../../shared/model/nodes/plugins.ts';
+import { RUNTIME_NONE } from '../../../shared/model/nodes/plugins.ts';
 import { timestampOf } from '../../../shared/model/time.ts';
 import type { Env } from '../../../shared/kit/env.ts';
+import { FACTS } from '../../../shared/model/nodes/facts.ts';
 import { Task } from '../../../shared/wire/gen/objects.ts';
 import { NodeDescription, TaskState, TaskStatus } from '../../../shared/wire/gen/types.ts';
 import { TaskLogs } from './task-logs.ts';
@@ -44,7 +45,7 @@ export function noControllers({ env, onStatuses, onRemoved }: Events): AgentCont
         hostname: hostname(),
         platform: { os: 'linux', architecture },
         resources: {},
-        engine: { plugins: [{ type: RUNTIME_PLUGIN, name: RUNTIME_NONE }] },
+        engine: { plugins: [{ type: FACTS.runtime, name: RUNTIME_NONE }] },
       }),
     logs: (message) => new TaskLogs({ message, threads: 0, credit: nothing, over: nothing }),
   };

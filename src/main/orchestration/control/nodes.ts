@@ -1,9 +1,9 @@
 /** Nodes: get, list, update, remove (CTL20 to CTL26). They are created by joining. */
 import { DISK_RECORDS, diskRecordId } from '../../cluster/store/disk-records.ts';
 import { X509Certificate } from 'node:crypto';
-import { RUNTIME_PLUGIN } from '../../../shared/model/nodes/plugins.ts';
 import { labelsProblems } from '../../../shared/model/checks/name-checks.ts';
 import { allowsEngineManagers, HOW_TO_ALLOW } from '../../../shared/model/nodes/engine-managers.ts';
+import { FACTS, hasFact } from '../../../shared/model/nodes/facts.ts';
 import { timestampOf } from '../../../shared/model/time.ts';
 import {
   RemoveNodeResponse,
@@ -151,8 +151,7 @@ function refusePromotion(view: View, { id, description }: Node): void {
         `Docker Engine cannot be a manager of this cluster unless it is allowed (${HOW_TO_ALLOW})`,
     );
   }
-  const plugins = description.engine?.plugins ?? [];
-  if (plugins.some(({ type }) => type === RUNTIME_PLUGIN)) return;
+  if (hasFact({ description }, FACTS.runtime)) return;
   throw failedPrecondition(
     `node ${description.hostname || id} is a Docker Engine, which cannot be a manager of ` +
       `this cluster unless it is allowed; promote a node that runs Skein, or allow it (${HOW_TO_ALLOW})`,

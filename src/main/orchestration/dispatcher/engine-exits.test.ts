@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { FACTS } from '../../../shared/model/nodes/facts.ts';
 import { RESTART_DEFAULT_LABEL } from '../../../shared/model/services/default-restart.ts';
 import { JOIN_LABEL } from '../../../shared/model/tasks/host-access.ts';
-import { RUNTIME_PLUGIN } from '../../../shared/model/nodes/plugins.ts';
 import { Service } from '../../../shared/wire/gen/objects.ts';
 import { RestartPolicyRestartCondition, TaskState } from '../../../shared/wire/gen/types.ts';
 import { Bench } from './testing/bench.ts';
@@ -19,7 +19,7 @@ async function endOf({
   restarts = false,
 }): Promise<TaskState | undefined> {
   await using bench = await Bench.open();
-  const plugins = isEngine ? [] : [{ type: RUNTIME_PLUGIN, name: 'docker' }];
+  const plugins = isEngine ? [] : [{ type: FACTS.runtime, name: 'docker' }];
   const labels = isEngine || isOlder ? {} : { [JOIN_LABEL]: 'true' };
   const register = async (): Promise<string> => {
     bench.clockMs += 10;

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { COMPOSE_DEFAULTS, DEFAULTS_LABEL } from '../../../shared/model/compose-defaults.ts';
 import { withNeeds } from '../../../shared/model/depends-on.ts';
-import { RUNTIME_PLUGIN } from '../../../shared/model/nodes/plugins.ts';
+import { FACTS } from '../../../shared/model/nodes/facts.ts';
 import { START_TIMEOUT_LABEL } from '../../../shared/model/readiness.ts';
 import { successionLabels } from '../../../shared/model/services/succession.ts';
 import { EXITED_WAITING_LABEL } from '../../../shared/model/tasks/task-cause.ts';
@@ -28,7 +28,7 @@ type Scene = {
 async function isExcused(scene: Scene): Promise<boolean> {
   const { states = [RUNNING], afterMs = 20_000, err = 'task: non-zero exit (1)' } = scene;
   await using bench = await Bench.open();
-  const engine = { plugins: [{ type: RUNTIME_PLUGIN, name: 'docker' }] };
+  const engine = { plugins: [{ type: FACTS.runtime, name: 'docker' }] };
   const session = bench.calls.open('n1', 'Session', { description: { hostname: 'n1', engine } });
   const { sessionId } = await session.next();
   await bench.write((tx) => {

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { until } from '../../../../test/support/until.ts';
-import { RUNTIME_PLUGIN } from '../../../shared/model/nodes/plugins.ts';
+import { FACTS } from '../../../shared/model/nodes/facts.ts';
 import { Code, hasCode } from '../../../shared/rpc/errors.ts';
 import type { CompanionUpdate } from '../../../shared/wire/gen/companions.ts';
 import { Node, Task } from '../../../shared/wire/gen/objects.ts';
@@ -22,7 +22,7 @@ async function leader(t: TestContext) {
   const { store } = openMemoryStore(realEnv);
   await store.update((tx) => {
     tx.nodes.create(node('engine', [{ type: 'Network', name: 'overlay' }]));
-    tx.nodes.create(node('worker', [{ type: RUNTIME_PLUGIN, name: 'docker' }]));
+    tx.nodes.create(node('worker', [{ type: FACTS.runtime, name: 'docker' }]));
   });
   const ports: number[] = [];
   const companions = new Companions({ store, onMeshPort: (_nodeId, port) => ports.push(port) });

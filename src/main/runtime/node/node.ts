@@ -7,10 +7,7 @@
 import { join } from 'node:path';
 import type { MeshStop } from '../../../shared/lanes/mesh.ts';
 import { hostOf } from '../../../shared/model/nodes/engines.ts';
-import {
-  ADDRESS_LOST_PLUGIN,
-  MANAGER_STOPPED_PLUGIN,
-} from '../../../shared/model/nodes/node-faults.ts';
+import { FACTS } from '../../../shared/model/nodes/facts.ts';
 import type { StopReason } from '../../../shared/model/nodes/node-status.ts';
 import { failedPrecondition } from '../../../shared/rpc/refusals.ts';
 import {
@@ -299,8 +296,8 @@ export class Node {
       isRemoved: this.#isRemoved || this.#diskVerdict !== Verdict.CURRENT,
       faults: () =>
         [
-          { type: MANAGER_STOPPED_PLUGIN, name: this.problem ?? '' },
-          { type: ADDRESS_LOST_PLUGIN, name: this.#addresses.problem ?? '' },
+          { type: FACTS.managerStopped, name: this.problem ?? '' },
+          { type: FACTS.addressLost, name: this.#addresses.problem ?? '' },
         ].filter(({ name }) => name !== ''),
       onNoSession: (error) => {
         void this.#checkRemoval(error);

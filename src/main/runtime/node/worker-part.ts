@@ -1,5 +1,6 @@
 /** Starts the components that every node runs for its tasks in order, and connects them to the managers through the agent. */
 import { join } from 'node:path';
+import { FACTS } from '../../../shared/model/nodes/facts.ts';
 import type { StopReason } from '../../../shared/model/nodes/node-status.ts';
 import {
   Agent,
@@ -18,7 +19,6 @@ import { PeersFile } from './peers-file.ts';
 import { Reboot } from '../../orchestration/agent/reboot.ts';
 import { readBootId, ResumeFile } from '../../orchestration/agent/resume-file.ts';
 import { REAL_TURNS } from '../../base/kit/turns.ts';
-import { VERSION_PLUGIN } from '../../../shared/model/nodes/node-version.ts';
 import { BUILD_VERSION } from '../../version.ts';
 import { WorkerLeases } from '../../workloads/volumes/leases/node-leases.ts';
 import type { WorkerComponent, WorkerContext, WorkerOptions } from './worker/context.ts';
@@ -196,7 +196,7 @@ export class WorkerPart implements Component {
         ...(this.monitoring.disks?.plugins ?? []),
         ...this.#options.faults(),
         ...this.networking.faults(),
-        { type: VERSION_PLUGIN, name: BUILD_VERSION },
+        { type: FACTS.version, name: BUILD_VERSION },
       ],
       tlsInfo: () => security.identity.tlsInfo,
       connect,

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { HOST_PLUGIN } from '../../../shared/model/nodes/plugins.ts';
+import { FACTS } from '../../../shared/model/nodes/facts.ts';
 import { Node } from '../../../shared/wire/gen/objects.ts';
 import { open } from '../../cluster/store/testing/store-kit.ts';
 import { nodesOfMachine } from './machines.ts';
 
 function nodeOf(id: string, host: string, addr: string): Node {
-  const plugins = host === '' ? [] : [{ type: HOST_PLUGIN, name: host }];
+  const plugins = host === '' ? [] : [{ type: FACTS.host, name: host }];
   return Node.create({ id, status: { addr }, description: { engine: { plugins } } });
 }
 

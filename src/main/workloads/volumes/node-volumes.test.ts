@@ -1,16 +1,16 @@
 /** The leader's questions about paths. The test answers for the node. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { MOUNTS_PLUGIN } from '../../../shared/model/data/mount-labels.ts';
 import { Calls } from '../../orchestration/dispatcher/testing/calls.ts';
 import { realEnv } from '../../env.ts';
 import { PlacementCluster } from '../../orchestration/leader/placement/testing/cluster.ts';
 import { silentLog } from '../../log.ts';
 import { NodeVolumes } from './node-volumes.ts';
+import { FACTS } from '../../../shared/model/nodes/facts.ts';
 
 test('a late answer about a path wakes placement, but does not replace a newer one', async (t) => {
   await using cluster = new PlacementCluster();
-  const plugins = [{ type: MOUNTS_PLUGIN, name: 'paths' }];
+  const plugins = [{ type: FACTS.mounts, name: 'paths' }];
   await cluster.node('a', { description: { engine: { plugins } } });
   t.mock.timers.enable({ apis: ['setTimeout'] });
   const volumes = new NodeVolumes(cluster.store, realEnv, silentLog);

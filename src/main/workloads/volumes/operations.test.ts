@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { until } from '../../../../test/support/until.ts';
-import { HOST_PLUGIN } from '../../../shared/model/nodes/plugins.ts';
+import { FACTS } from '../../../shared/model/nodes/facts.ts';
 import { Cluster, Node, Service, Task } from '../../../shared/wire/gen/objects.ts';
 import { MountType, NodeStatusState, TaskState } from '../../../shared/wire/gen/types.ts';
 import {
@@ -31,7 +31,7 @@ class World extends Bench {
       for (const id of ['a', 'b', 'c', 'c2']) {
         const description = {
           hostname: id,
-          engine: { plugins: [{ type: HOST_PLUGIN, name: id.slice(0, 1) }] },
+          engine: { plugins: [{ type: FACTS.host, name: id.slice(0, 1) }] },
         };
         tx.nodes.create(Node.create({ id, description, status: { state: NodeStatusState.READY } }));
       }

@@ -1,7 +1,7 @@
 /** Volume `data` is removed or reset while its node, `old`, cannot delete it. */
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { RUNTIME_PLUGIN } from '../../../shared/model/nodes/plugins.ts';
+import { FACTS } from '../../../shared/model/nodes/facts.ts';
 import { MountType, TaskState } from '../../../shared/wire/gen/types.ts';
 import {
   VolumeMode,
@@ -31,7 +31,7 @@ async function openLab(
     nodes.stop();
     await cluster[Symbol.asyncDispose]();
   });
-  const engine = { plugins: [{ type: RUNTIME_PLUGIN, name: 'docker' }] };
+  const engine = { plugins: [{ type: FACTS.runtime, name: 'docker' }] };
   const join = (id: string) => cluster.node(id, { description: { hostname: id, engine } });
   const report = (nodeId: string, hasData: boolean, epoch = 1) => {
     const volumes = hasData ? [{ name: 'data', isLocal: true, recordId: 'removed', epoch }] : [];

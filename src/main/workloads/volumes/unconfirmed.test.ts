@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { RUNTIME_PLUGIN } from '../../../shared/model/nodes/plugins.ts';
 import { whyNotBackedUp } from '../../../shared/model/data/volume-place.ts';
+import { FACTS } from '../../../shared/model/nodes/facts.ts';
 import { timestampOf } from '../../../shared/model/time.ts';
 import { Node, Service, Task } from '../../../shared/wire/gen/objects.ts';
 import { NodeSpecAvailability } from '../../../shared/wire/gen/specs.ts';
@@ -63,7 +63,7 @@ async function restored(
 
 test('[VAPI19] [VAPI33] every node that could have got the data is awaited, and no placed task starts', async () => {
   const manager = { role: NodeRole.MANAGER };
-  const plugins = [{ type: RUNTIME_PLUGIN, name: 'process' }];
+  const plugins = [{ type: FACTS.runtime, name: 'process' }];
   const { lab, awaited } = await restored({
     a: { ...manager, ...DRAINED },
     dedicated: { ...manager, ...DRAINED },

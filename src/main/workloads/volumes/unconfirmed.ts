@@ -1,7 +1,7 @@
 /** After `cluster restore`, no task starts on a volume until its place is certain (VAPI19, VAPI20, VAPI32 to VAPI34). */
 import type { Env } from '../../../shared/kit/env.ts';
 import { deepEqual } from '../../../shared/kit/deep-equal.ts';
-import { RUNTIME_DEFAULT, RUNTIME_PLUGIN } from '../../../shared/model/nodes/plugins.ts';
+import { RUNTIME_DEFAULT } from '../../../shared/model/nodes/plugins.ts';
 import { millisOf, timestampOf } from '../../../shared/model/time.ts';
 import { decided } from '../../../shared/model/data/unknown-copies.ts';
 import { isAbsentAtHome } from '../../../shared/model/data/volume-place.ts';
@@ -29,15 +29,14 @@ import { isVolumeLost } from './moves/wishes.ts';
 import { shutDown, usersOf } from './operations.ts';
 import { placeOf, volumeRecords } from './stored.ts';
 import { restoreAdvice } from '../../../shared/model/data/restore-advice.ts';
+import { factOf, FACTS } from '../../../shared/model/nodes/facts.ts';
 import { knownVolumes } from './known-volumes.ts';
 
 const { NEW, MISSING } = VolumeRecordState;
 
 /** Only a node that uses Docker has named volumes. */
-function usesDocker({ description }: Node): boolean {
-  const runtime = description?.engine?.plugins.find(({ type }) => type === RUNTIME_PLUGIN);
-  return (runtime?.name ?? RUNTIME_DEFAULT) === RUNTIME_DEFAULT;
-}
+const usesDocker = (node: Node): boolean =>
+  (factOf(node, FACTS.runtime) ?? RUNTIME_DEFAULT) === RUNTIME_DEFAULT;
 
 /** A drained worker may have been made active since the backup. A drained manager is one that runs no tasks. */
 function mayHaveData(node: Node, { home, standbys }: VolumeRecord): boolean {

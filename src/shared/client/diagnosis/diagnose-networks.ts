@@ -1,10 +1,10 @@
 /** Why running tasks of a service cannot reach each other on its networks. */
-import { HOST_PLUGIN, pluginOf, RUNTIME_PLUGIN } from '../../model/nodes/plugins.ts';
 import { tunnelAddress, wireGuardKey } from '../../model/nodes/engines.ts';
 import { isEncrypted } from '../../model/networks/networks.ts';
 import type { Node, Service } from '../../wire/gen/objects.ts';
 import { type Diagnosis, nodeNames, serviceObject, skeinCommand } from './diagnosis.ts';
 import type { TaskRow } from '../lists.ts';
+import { factOf, FACTS } from '../../model/nodes/facts.ts';
 
 /** @param running the service's running tasks */
 export function diagnoseNetworks(service: Service, running: readonly TaskRow[]): Diagnosis[] {
@@ -66,6 +66,6 @@ function endsText(nodes: readonly Node[]): string {
 
 const hasTunnels = (node: Node): boolean => tunnelAddress(node) !== undefined;
 
-const runsOurs = (node: Node): boolean => pluginOf(node, RUNTIME_PLUGIN) === 'docker';
+const runsOurs = (node: Node): boolean => factOf(node, FACTS.runtime) === 'docker';
 
-const hostOf = (node: Node): string => pluginOf(node, HOST_PLUGIN) ?? node.id;
+const hostOf = (node: Node): string => factOf(node, FACTS.host) ?? node.id;

@@ -2,7 +2,7 @@
  * Why the scheduler finds no node for a task. Its error only counts nodes, in SwarmKit's words; this adds the names
  * of the constraint, the nodes or the driver, from the task's spec and the current nodes.
  */
-import { type Plugin, RUNTIME_NONE, RUNTIME_PLUGIN } from '../../model/nodes/plugins.ts';
+import { type Plugin, RUNTIME_NONE } from '../../model/nodes/plugins.ts';
 import {
   type Constraint,
   constraintSubject,
@@ -27,6 +27,7 @@ import {
   serviceObject,
   skeinCommand,
 } from './diagnosis.ts';
+import { FACTS, hasFact } from '../../model/nodes/facts.ts';
 import { taskCause } from '../../model/tasks/task-cause.ts';
 
 export type PlacementCause = {
@@ -126,10 +127,7 @@ const pluginsOf = ({ description }: Node): readonly Plugin[] | undefined =>
 
 /** A node whose Docker Engine is down also reports no runtime, but only for that time. */
 const hasExecutor = (node: Node): boolean =>
-  engineOutageOf(node.description) !== undefined ||
-  !(pluginsOf(node) ?? []).some(
-    ({ type, name }) => type === RUNTIME_PLUGIN && name === RUNTIME_NONE,
-  );
+  engineOutageOf(node.description) !== undefined || !hasFact(node, FACTS.runtime, RUNTIME_NONE);
 
 const OUTAGES = ['drained', 'paused', 'down'] as const;
 

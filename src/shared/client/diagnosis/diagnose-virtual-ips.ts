@@ -1,6 +1,5 @@
 /** Reports Skein workers that run containers but serve no virtual IPs. */
-import { RUNTIME_PLUGIN } from '../../model/nodes/plugins.ts';
-import { nftablesErrorOf, servesVirtualIps, TUNNEL_PLUGIN } from '../../model/nodes/engines.ts';
+import { nftablesErrorOf, servesVirtualIps } from '../../model/nodes/engines.ts';
 import { isPredefined } from '../../model/networks/named-places.ts';
 import { isUp } from '../../model/tasks/task-condition.ts';
 import type { Node, Service } from '../../wire/gen/objects.ts';
@@ -9,19 +8,17 @@ import { NodeStatusState } from '../../wire/gen/types.ts';
 import type { Control } from '../cluster.ts';
 import { type Diagnosis, nodeNames, serviceObject, skeinCommand } from './diagnosis.ts';
 import type { TaskRow } from '../lists.ts';
+import { FACTS, hasFact } from '../../model/nodes/facts.ts';
 
 const CAUSES_SHOWN = 3;
 
 const lacksVirtualIps = (node: Node): boolean =>
-  !servesVirtualIps(node) &&
-  (node.description?.engine?.plugins ?? []).some(
-    ({ type, name }) => type === RUNTIME_PLUGIN && name === 'docker',
-  );
+  !servesVirtualIps(node) && hasFact(node, FACTS.runtime, 'docker');
 
 function causeOf(node: Node): string {
   const error = nftablesErrorOf(node);
   if (error !== undefined) return error;
-  return node.description?.engine?.plugins.some(({ type }) => type === TUNNEL_PLUGIN) === true
+  return hasFact(node, FACTS.tunnel)
     ? 'this version of Skein does not report why, so upgrade it or read its log'
     : "Skein cannot manage the bridges of the node's Docker Engine, or is an older version";
 }

@@ -2,7 +2,7 @@
  * Whether anybody answers on ports published in ingress mode. Skein's nodes say of each port whether they
  * serve it, and why not; a stock Docker Engine serves them all.
  */
-import { isEngineNode, MESH_PLUGIN } from '../../model/nodes/engines.ts';
+import { isEngineNode } from '../../model/nodes/engines.ts';
 import { hostIdOf } from '../../model/nodes/plugins.ts';
 import { addressesOf, isWildcard, portOptionsOf } from '../../model/networks/port-options.ts';
 import type { Node, Service } from '../../wire/gen/objects.ts';
@@ -14,6 +14,7 @@ import type { Cluster } from '../cluster.ts';
 import { portText } from '../../spec/syntax/ports.ts';
 import { type Diagnosis, nodeName, serviceObject, skeinCommand } from './diagnosis.ts';
 import { Changes } from '../changes.ts';
+import { FACTS, hasFact } from '../../model/nodes/facts.ts';
 import { isReady } from '../../model/states.ts';
 
 /** How long a port that was just published may take until a node answers on it. */
@@ -46,12 +47,7 @@ export function portAddresses(
   return addresses.length === 0 ? [''] : addresses;
 }
 
-const pluginsOf = ({
-  description,
-}: Node): readonly { readonly type: string; readonly name: string }[] =>
-  description?.engine?.plugins ?? [];
-
-const hasMesh = (node: Node): boolean => pluginsOf(node).some(({ type }) => type === MESH_PLUGIN);
+const hasMesh = (node: Node): boolean => hasFact(node, FACTS.mesh);
 
 const isOnEveryHost = (address: string): boolean =>
   isWildcard(address) || address === '::1' || address.startsWith('127.');

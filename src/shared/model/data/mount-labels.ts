@@ -3,6 +3,7 @@ import type { Node } from '../../wire/gen/objects.ts';
 import type { TaskSpec } from '../../wire/gen/specs.ts';
 import { cleanPath } from '../tasks/docker-socket.ts';
 import { LABELS } from '../labels/table.ts';
+import { FACTS, hasFact } from '../nodes/facts.ts';
 
 type Labels = Readonly<Record<string, string>>;
 
@@ -82,9 +83,6 @@ export function keptVersionsOf(spec: TaskSpec): readonly KeptVersion[] {
   });
 }
 
-/** The type of the plugins with which a worker describes what it does with mounts. */
-export const MOUNTS_PLUGIN = 'Mounts';
-
 /**
  * - `options`: it applies the labels `tmpfs` and `relabel`.
  * - `paths`: it sees its engine's file system, so it can examine paths.
@@ -94,10 +92,5 @@ export const MOUNTS_PLUGIN = 'Mounts';
  */
 export type MountAbility = 'options' | 'paths' | 'files' | 'previews' | 'selinux';
 
-export const hasMountAbility = (
-  { description }: Pick<Node, 'description'>,
-  ability: MountAbility,
-): boolean =>
-  description?.engine?.plugins.some(
-    ({ type, name }) => type === MOUNTS_PLUGIN && name === ability,
-  ) === true;
+export const hasMountAbility = (node: Pick<Node, 'description'>, ability: MountAbility): boolean =>
+  hasFact(node, FACTS.mounts, ability);

@@ -4,6 +4,7 @@ import { parseImageReference } from './image-reference.ts';
 import { hasRuntime } from '../nodes/node-fit.ts';
 import type { Plugin } from '../nodes/plugins.ts';
 import { LABELS } from '../labels/table.ts';
+import { FACTS } from '../nodes/facts.ts';
 
 export const IMAGE_STORE = {
   /** The registry part of every stored image's name: the endpoint on each node's loopback. */
@@ -30,7 +31,7 @@ export function imageKeepOf(spec: ClusterSpec | undefined): number {
 }
 
 /** In the description of a Skein worker that can fetch stored images. */
-export const IMAGE_ENDPOINT_PLUGIN: Plugin = { type: 'Images', name: 'store' };
+export const IMAGE_ENDPOINT_PLUGIN: Plugin = { type: FACTS.images, name: 'store' };
 
 /** A node label, which the leader sets on a Docker Engine whose companion serves stored images. */
 export const IMAGE_ENDPOINT_LABEL = LABELS.imageEndpoint.key;
@@ -41,7 +42,7 @@ export const canGetStoredImages = (
   labels: ReadonlyMap<string, string>,
 ): boolean =>
   !hasRuntime(plugins, 'docker') ||
-  plugins?.some(({ type }) => type === IMAGE_ENDPOINT_PLUGIN.type) === true ||
+  plugins?.some(({ type }) => type === FACTS.images) === true ||
   labels.has(IMAGE_ENDPOINT_LABEL);
 
 export type StoredImageName = {

@@ -6,12 +6,8 @@ import { LABELS } from '../labels/table.ts';
 export const CLIENT_ADDRESS_LABEL = LABELS.clientAddress.key;
 export const CLIENT_ADDRESS_MODES = ['keep', 'hide'] as const;
 
-/** Type of the plugin of a node that passes a client's address on to other nodes. */
-export const CLIENT_ADDRESS_PLUGIN = 'ClientAddress';
-/** The name of that plugin on a node that publishes ports only on loopback, or not at all. */
+/** The value of `FACTS.clientAddress` on a node that publishes ports only on loopback, or not at all. */
 export const NO_VISITORS = 'local';
-/** Type of the plugin of a node whose own tasks cannot see that address; it names the cause. */
-export const CLIENT_ADDRESS_ERROR_PLUGIN = 'ClientAddressError';
 
 type Annotations = { readonly labels: Readonly<Record<string, string>> };
 

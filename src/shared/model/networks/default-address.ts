@@ -2,16 +2,11 @@
 import type { Node } from '../../wire/gen/objects.ts';
 import type { NetworkSpec } from '../../wire/gen/specs.ts';
 import { type PortConfig, PortConfigPublishMode } from '../../wire/gen/types.ts';
-import { pluginOf } from '../nodes/plugins.ts';
 import { ALL_IPV4 } from './port-options.ts';
+import { factOf, FACTS } from '../nodes/facts.ts';
 
 /** Despite its name, it may be an IPv6 address. `0.0.0.0` means all addresses, and `::` all of IPv6. */
 export const HOST_BINDING = 'com.docker.network.bridge.host_binding_ipv4';
-
-/** Type of the plugin that names that option in the engine's `default-network-opts`. Version 0.4 lacks it. */
-export const HOST_BINDING_PLUGIN = 'HostBinding';
-/** Type of the plugin that names the engine's `ip`, which applies only to the network `bridge`. */
-export const BRIDGE_BINDING_PLUGIN = 'BridgeBinding';
 
 /** A word in a port's label: the file names both wildcards, so no default address applies. */
 export const ALL_ADDRESSES = 'all-addresses';
@@ -29,8 +24,8 @@ export function defaultAddresses(
     if (own) return own;
     // The engine publishes such a port itself, with its default.
     if (publishMode === PortConfigPublishMode.HOST) return ALL_IPV4;
-    const type = name === 'bridge' ? BRIDGE_BINDING_PLUGIN : HOST_BINDING_PLUGIN;
-    return described.map((node) => pluginOf(node, type) ?? ALL_IPV4);
+    const type = name === 'bridge' ? FACTS.bridgeBinding : FACTS.hostBinding;
+    return described.map((node) => factOf(node, type) ?? ALL_IPV4);
   });
   return addresses.every((address) => address === ALL_IPV4) ? [] : [...new Set(addresses)];
 }

@@ -1,26 +1,20 @@
 /** A host's own addresses and routes, which a network of the cluster must not overlap (docs/networking/networks.md). */
 import { formatAddress, formatSubnet, parseCidr, parseSubnet, type Subnet } from '../addresses.ts';
+import { FACTS, factsOf } from '../nodes/facts.ts';
 import type { Node } from '../../wire/gen/objects.ts';
 import type { Plugin } from '../nodes/plugins.ts';
-
-/** Type of the plugins by which a node reports its host's IPv4 networks; each name is a subnet. */
-export const HOST_NETWORK_PLUGIN = 'HostNetwork';
-
-/** Type of the plugins by which a node reports a network that its host routes elsewhere. */
-const MISROUTED_PLUGIN = 'MisroutedNetwork';
 
 /** `cause` continues "the host ...". */
 export type Misrouted = { readonly networkId: string; readonly cause: string };
 
 export const misroutedPlugin = ({ networkId, cause }: Misrouted): Plugin => ({
-  type: MISROUTED_PLUGIN,
+  type: FACTS.misroutedNetwork,
   name: `${networkId} ${cause}`,
 });
 
-export const misroutedOn = ({ description }: Node): readonly Misrouted[] =>
-  (description?.engine?.plugins ?? [])
-    .filter(({ type }) => type === MISROUTED_PLUGIN)
-    .map(({ name }) => name.split(' '))
+export const misroutedOn = (node: Node): readonly Misrouted[] =>
+  factsOf(node, FACTS.misroutedNetwork)
+    .map((text) => text.split(' '))
     .map(([networkId = '', ...words]) => ({ networkId, cause: words.join(' ') }));
 
 export const ENGINE_BRIDGE = /^br-[\da-f]{12}$/;

@@ -4,10 +4,9 @@ import type { ClusterSpec } from '../../wire/gen/specs.ts';
 import { formatSubnet, parseSubnet } from '../addresses.ts';
 import { MESH_ALLOW_LABEL } from '../cluster-labels.ts';
 import { tunnelAddress } from '../nodes/engines.ts';
+import { FACTS, factsOf } from '../nodes/facts.ts';
 
 export const ANY_SOURCE = 'any';
-/** Type of the plugins by which a node reports its host's addresses, any of which may be the source of its packets. */
-export const HOST_ADDRESS_PLUGIN = 'HostAddress';
 export const SOURCES_MAX = { ofNode: 32, ofCluster: 200 } as const;
 
 const LOOPBACK = ['127.0.0.0/8', '::1/128'];
@@ -28,10 +27,7 @@ export function clusterSources({ annotations }: ClusterSpec): readonly string[] 
 
 /** Includes the address that managers see, which is the gateway's for a node behind NAT. A node cannot name a subnet. */
 export function nodeSources(node: Node): readonly string[] {
-  const reported = (node.description?.engine?.plugins ?? [])
-    .filter(({ type }) => type === HOST_ADDRESS_PLUGIN)
-    .slice(0, SOURCES_MAX.ofNode)
-    .map(({ name }) => name);
+  const reported = factsOf(node, FACTS.hostAddress).slice(0, SOURCES_MAX.ofNode);
   return [node.status.addr, tunnelAddress(node) ?? '', ...reported]
     .filter((address) => !address.includes('/'))
     .flatMap((address) => sourceOf(address) ?? []);

@@ -2,17 +2,12 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Network, Node } from '../../wire/gen/objects.ts';
 import { NetworkSpec } from '../../wire/gen/specs.ts';
-import {
-  bridgeMtu,
-  chooseMtu,
-  CHOSEN_MTU_OPTION,
-  HOST_MTU_PLUGIN,
-  MTU_OPTION,
-} from './network-mtu.ts';
+import { bridgeMtu, chooseMtu, CHOSEN_MTU_OPTION, MTU_OPTION } from './network-mtu.ts';
+import { FACTS } from '../nodes/facts.ts';
 
 const nodes = (...mtus: readonly string[]): Node[] =>
   mtus.map((name) =>
-    Node.create({ description: { engine: { plugins: [{ type: HOST_MTU_PLUGIN, name }] } } }),
+    Node.create({ description: { engine: { plugins: [{ type: FACTS.hostMtu, name }] } } }),
   );
 const spec = (options: Record<string, string> = {}, ipv6Enabled = false): NetworkSpec =>
   NetworkSpec.create({ driverConfig: { options }, ipv6Enabled });

@@ -3,9 +3,8 @@ import type { Network, Node } from '../../wire/gen/objects.ts';
 import type { NetworkSpec } from '../../wire/gen/specs.ts';
 import { isEncrypted } from './networks.ts';
 import { LABELS } from '../labels/table.ts';
+import { factOf, FACTS } from '../nodes/facts.ts';
 
-/** Type of the plugin that names the smallest MTU of a worker's default route and its routes to the cluster. */
-export const HOST_MTU_PLUGIN = 'HostMTU';
 /** Docker's driver option, with which a user asks for an MTU. */
 export const MTU_OPTION = 'com.docker.network.driver.mtu';
 /** The leader's choice, in the network's driver state. */
@@ -28,9 +27,8 @@ function atMostAsked(spec: NetworkSpec, mtu: number): number {
 /** The largest MTU that fits all these nodes; undefined if none has reported its own. */
 export function chooseMtu(spec: NetworkSpec, nodes: Iterable<Node>): number | undefined {
   let smallest = Infinity;
-  for (const { description } of nodes) {
-    const plugin = description?.engine?.plugins.find(({ type }) => type === HOST_MTU_PLUGIN);
-    const mtu = Number(plugin?.name);
+  for (const node of nodes) {
+    const mtu = Number(factOf(node, FACTS.hostMtu));
     if (Number.isInteger(mtu)) smallest = Math.min(smallest, mtu, ETHERNET_MTU);
   }
   if (smallest === Infinity) return undefined;

@@ -2,17 +2,15 @@
 import type { Node } from '../../wire/gen/objects.ts';
 import { formatAddress, parseAddress } from '../addresses.ts';
 import { advertisedAddress } from '../nodes/engines.ts';
-import { HOST_ADDRESS_PLUGIN } from './mesh-sources.ts';
 import { isPublicIpv4 } from './network-encryption.ts';
 import { isWildcard } from './port-options.ts';
 import { LABELS } from '../labels/table.ts';
+import { FACTS, factsOf } from '../nodes/facts.ts';
 
 /** The node label that replaces what the node reports: addresses separated by commas, or `none`. */
 export const PUBLIC_ADDRESS_LABEL = LABELS.publicAddr.key;
 /** A copy of that label's value, if set-up has detected it. A client that sets another address need not know this label. */
 export const DETECTED_ADDRESS_LABEL = LABELS.detectedAddr.key;
-/** Type of the plugins by which a node reports its host's public addresses. */
-export const PUBLIC_ADDRESS_PLUGIN = 'PublicAddress';
 
 export type PublicAddresses = Readonly<Record<'ipv4' | 'ipv6', readonly string[]>>;
 
@@ -43,13 +41,9 @@ function byFamily(texts: readonly (string | undefined)[]): PublicAddresses {
 export function publicAddresses(node: Node): PublicAddresses {
   const label = node.spec.annotations.labels[PUBLIC_ADDRESS_LABEL];
   if (label !== undefined) return byFamily(label.split(','));
-  const named = (wanted: string): string[] =>
-    (node.description?.engine?.plugins ?? []).flatMap(({ type, name }) =>
-      type === wanted ? name : [],
-    );
-  const reported = named(PUBLIC_ADDRESS_PLUGIN);
+  const reported = factsOf(node, FACTS.publicAddress);
   // The advertised address of a host behind 1:1 NAT is on none of its interfaces.
-  const ipv4 = [...reported, advertisedAddress(node), ...named(HOST_ADDRESS_PLUGIN)];
+  const ipv4 = [...reported, advertisedAddress(node), ...factsOf(node, FACTS.hostAddress)];
   return byFamily([ipv4.find(isPublicIpv4), reported.find(isPublicIpv6)]);
 }
 

@@ -1,8 +1,6 @@
 /** When a node's disk is low or full, and how the node says so in the plugin list of its description. */
+import { FACTS } from './facts.ts';
 import type { Plugin } from './plugins.ts';
-
-/** Its name is the kind of disk and its level, such as `docker full`. */
-export const DISK_PLUGIN = 'Disk';
 
 /** The limits are higher for a disk that was below them, so that a disk near a limit does not keep changing. */
 export const isLow = (freeShare: number, wasLow: boolean): boolean =>
@@ -13,13 +11,13 @@ export const isFull = (freeBytes: number, totalBytes: number, wasFull: boolean):
   freeBytes < Math.min(64 << 20, totalBytes * 0.05) * (wasFull ? 2 : 1);
 
 export const diskPlugin = (disk: { readonly kind: string; readonly full: boolean }): Plugin => ({
-  type: DISK_PLUGIN,
+  type: FACTS.disk,
   name: `${disk.kind} ${disk.full ? 'full' : 'low'}`,
 });
 
 /** A new task needs space in the state directory as well as in Docker's data root. */
 export const hasFullDisk = (plugins: readonly Plugin[] | undefined): boolean =>
-  plugins?.some(({ type, name }) => type === DISK_PLUGIN && name.endsWith(' full')) ?? false;
+  plugins?.some(({ type, name }) => type === FACTS.disk && name.endsWith(' full')) ?? false;
 
 /** Without `--all`, Docker removes only images that have no tag, and those of tasks have one. */
 export const FREE_SPACE_ADVICE =

@@ -3,15 +3,12 @@
  * plugin list of its description.
  * The node times the grace period itself, so a new leader has nothing to remember.
  */
-import { RUNTIME_NONE, RUNTIME_PLUGIN } from './plugins.ts';
+import { FACTS } from './facts.ts';
+import { RUNTIME_NONE } from './plugins.ts';
 import type { Node } from '../../wire/gen/objects.ts';
 import type { NodeDescription, PluginDescription } from '../../wire/gen/types.ts';
 
-/** Plugin types during and after the grace period. The plugin's name is the reason. */
-const DOWN_PLUGIN = 'EngineDown';
-const LOST_PLUGIN = 'EngineLost';
-/** Beside one of those, so that an older leader also sees an outage. */
-const DISK_PLUGIN = { type: 'EngineFault', name: 'disk' } as const;
+const DISK_PLUGIN = { type: FACTS.engineFault, name: 'disk' } as const;
 
 export type EngineOutage = {
   /** Such as `connection refused at /var/run/docker.sock`. */
@@ -23,7 +20,7 @@ export type EngineOutage = {
 };
 
 export const isOutagePlugin = ({ type }: PluginDescription): boolean =>
-  type === DOWN_PLUGIN || type === LOST_PLUGIN;
+  type === FACTS.engineDown || type === FACTS.engineLost;
 
 export const isDiskFailurePlugin = ({ type, name }: PluginDescription): boolean =>
   type === DISK_PLUGIN.type && name === DISK_PLUGIN.name;
@@ -32,7 +29,7 @@ export function engineOutageOf(description: NodeDescription | undefined): Engine
   const plugins = description?.engine?.plugins ?? [];
   const plugin = plugins.find(isOutagePlugin);
   if (plugin === undefined) return undefined;
-  const outage = { reason: plugin.name, isLost: plugin.type === LOST_PLUGIN };
+  const outage = { reason: plugin.name, isLost: plugin.type === FACTS.engineLost };
   return plugins.some(isDiskFailurePlugin) ? { ...outage, isDisk: true } : outage;
 }
 
@@ -44,8 +41,8 @@ export function withEngineOutage(
   const { engine = { engineVersion: '', labels: {}, plugins: [] } } = description;
   const plugins = [
     ...engine.plugins,
-    { type: RUNTIME_PLUGIN, name: RUNTIME_NONE },
-    { type: isLost ? LOST_PLUGIN : DOWN_PLUGIN, name: reason },
+    { type: FACTS.runtime, name: RUNTIME_NONE },
+    { type: isLost ? FACTS.engineLost : FACTS.engineDown, name: reason },
     ...(isDisk ? [DISK_PLUGIN] : []),
   ];
   return { ...description, engine: { ...engine, plugins } };

@@ -1,11 +1,12 @@
 /** Whether a node has the runtime and the platform that a task asks for. The scheduler and rebalancing share these rules. */
-import { type Plugin, RUNTIME_DEFAULT, RUNTIME_NONE, RUNTIME_PLUGIN } from './plugins.ts';
+import { FACTS } from './facts.ts';
+import { type Plugin, RUNTIME_DEFAULT, RUNTIME_NONE } from './plugins.ts';
 
 type Platform = { readonly os: string; readonly architecture: string };
 
 /** @param wanted empty for any executor */
 export function hasRuntime(plugins: readonly Plugin[] | undefined, wanted: string): boolean {
-  const runtimes = (plugins ?? []).filter((plugin) => plugin.type === RUNTIME_PLUGIN);
+  const runtimes = (plugins ?? []).filter((plugin) => plugin.type === FACTS.runtime);
   if (wanted === '') return !runtimes.some(({ name }) => name === RUNTIME_NONE);
   if (runtimes.length === 0) return wanted === RUNTIME_DEFAULT;
   return runtimes.some(({ name }) => name === wanted);

@@ -2,17 +2,9 @@
 import type { Node, Task } from '../../wire/gen/objects.ts';
 import { MountType } from '../../wire/gen/types.ts';
 import { LABELS } from '../labels/table.ts';
+import { factOf, FACTS } from './facts.ts';
 
 export type Plugin = { readonly type: string; readonly name: string };
-
-/** The type under which a node lists its executors among its plugins. */
-export const RUNTIME_PLUGIN = 'Runtime';
-
-/**
- * The type of the plugin that names the host whose ports a node's tasks are given: two workers of one
- * Docker Engine name the same.
- */
-export const HOST_PLUGIN = 'Host';
 
 /** What a node that can run no task lists as its runtime. */
 export const RUNTIME_NONE = 'none';
@@ -20,13 +12,7 @@ export const RUNTIME_NONE = 'none';
 /** The runtime of a node that lists none, as a stock Docker Engine does. */
 export const RUNTIME_DEFAULT = 'docker';
 
-/** The name of the node's first plugin of this type. */
-export const pluginOf = (
-  { description }: Pick<Node, 'description'>,
-  type: string,
-): string | undefined => description?.engine?.plugins.find((plugin) => plugin.type === type)?.name;
-
-export const hostIdOf = (node: Node): string | undefined => pluginOf(node, HOST_PLUGIN);
+export const hostIdOf = (node: Node): string | undefined => factOf(node, FACTS.host);
 
 export const pluginsNeededBy = (task: Task): Plugin[] => [
   ...volumePlugins(task),

@@ -1,4 +1,5 @@
 /** What a node has for tasks with host access, as entries in the plugin list of its description. */
+import { FACTS } from '../nodes/facts.ts';
 import type { PluginDescription } from '../../wire/gen/types.ts';
 import type { Refusable } from './host-refusals.ts';
 
@@ -18,12 +19,6 @@ export type HostOffer = {
 
 type Plugins = readonly PluginDescription[];
 
-/** Every node that supports host access reports this type. */
-const DEVICES = 'Devices';
-const DRIVER = 'DeviceDriver';
-const CPUS = 'CPUs';
-const USERNS = 'UserNamespace';
-const REFUSES = 'Refuses';
 const UNKNOWN = '*';
 
 /** The description is stored in the raft log and sent to every client that lists nodes. */
@@ -46,13 +41,13 @@ const listingOf = (text: string): Listing =>
 
 export function hostOfferPlugins({ devices, drivers, cpus, isRemapped }: HostOffer): Plugins {
   return [
-    { type: DEVICES, name: listingText(devices) },
+    { type: FACTS.devices, name: listingText(devices) },
     ...[...drivers].map(([driver, ids]) => ({
-      type: DRIVER,
+      type: FACTS.deviceDriver,
       name: `${driver} ${listingText(ids)}`,
     })),
-    ...(cpus === '' ? [] : [{ type: CPUS, name: cpus }]),
-    ...(isRemapped ? [{ type: USERNS, name: 'remapped' }] : []),
+    ...(cpus === '' ? [] : [{ type: FACTS.cpus, name: cpus }]),
+    ...(isRemapped ? [{ type: FACTS.userNamespace, name: 'remapped' }] : []),
   ];
 }
 
@@ -60,21 +55,24 @@ export function hostOfferPlugins({ devices, drivers, cpus, isRemapped }: HostOff
 export function hostOfferOf(plugins: Plugins = []): HostOffer | undefined {
   const names = (wanted: string): readonly string[] =>
     plugins.filter(({ type }) => type === wanted).map(({ name }) => name);
-  const [devices] = names(DEVICES);
+  const [devices] = names(FACTS.devices);
   if (devices === undefined) return undefined;
-  const drivers = names(DRIVER).map((name) => {
+  const drivers = names(FACTS.deviceDriver).map((name) => {
     const [driver = ''] = name.split(' ', 1);
     return [driver, listingOf(name.slice(driver.length + 1))] as const;
   });
   return {
     devices: listingOf(devices),
     drivers: new Map(drivers),
-    cpus: names(CPUS)[0] ?? '',
-    isRemapped: names(USERNS).length > 0,
+    cpus: names(FACTS.cpus)[0] ?? '',
+    isRemapped: names(FACTS.userNamespace).length > 0,
   };
 }
 
-export const refusalPlugin = (name: Refusable): PluginDescription => ({ type: REFUSES, name });
+export const refusalPlugin = (name: Refusable): PluginDescription => ({
+  type: FACTS.refuses,
+  name,
+});
 
 export const refuses = (plugins: Plugins | undefined, what: Refusable): boolean =>
-  plugins?.some(({ type, name }) => type === REFUSES && name === what) ?? false;
+  plugins?.some(({ type, name }) => type === FACTS.refuses && name === what) ?? false;

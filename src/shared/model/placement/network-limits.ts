@@ -1,7 +1,8 @@
 /** Which nodes may get a task, given where its networks already have tasks. */
-import { HOST_PLUGIN, RUNTIME_DEFAULT, RUNTIME_PLUGIN } from '../nodes/plugins.ts';
+import { RUNTIME_DEFAULT } from '../nodes/plugins.ts';
 import type { Node } from '../../wire/gen/objects.ts';
 import { isEngineNode, tunnelAddress, wireGuardKey } from '../nodes/engines.ts';
+import { factOf, FACTS, hasFact } from '../nodes/facts.ts';
 
 /** How a node takes part in overlay networks. A plain worker has no WireGuard. */
 export type NetworkNode = {
@@ -21,11 +22,9 @@ export type NetworkLimit = {
 /** Undefined for a node that runs no containers, whose tasks are on no network. */
 export function networkNodeOf(node: Node): NetworkNode | undefined {
   if (isEngineNode(node)) return { kind: 'engine', host: node.id };
-  const plugins = node.description?.engine?.plugins ?? [];
-  if (!plugins.some(({ type, name }) => type === RUNTIME_PLUGIN && name === RUNTIME_DEFAULT))
-    return undefined;
+  if (!hasFact(node, FACTS.runtime, RUNTIME_DEFAULT)) return undefined;
   const canEncrypt = wireGuardKey(node) !== undefined && tunnelAddress(node) !== undefined;
-  const host = plugins.find(({ type }) => type === HOST_PLUGIN)?.name ?? node.id;
+  const host = factOf(node, FACTS.host) ?? node.id;
   return { kind: canEncrypt ? 'wireguard-worker' : 'plain-worker', host };
 }
 

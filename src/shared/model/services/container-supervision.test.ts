@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
+import { FACTS } from '../nodes/facts.ts';
 import { test } from 'node:test';
 import { Node } from '../../wire/gen/objects.ts';
 import { supervisesPartly } from './container-supervision.ts';
 import { JOIN_LABEL } from '../tasks/host-access.ts';
-import { RUNTIME_PLUGIN } from '../nodes/plugins.ts';
 
 function isPartly(runtimes: readonly string[], labels = {}): boolean {
-  const plugins = runtimes.map((name) => ({ type: RUNTIME_PLUGIN, name }));
+  const plugins = runtimes.map((name) => ({ type: FACTS.runtime, name }));
   return supervisesPartly(Node.create({ description: { engine: { plugins, labels } } }));
 }
 

@@ -4,9 +4,9 @@
  * Changes that may let a rejected task fit are logged in the journal.
  */
 import assert from 'node:assert/strict';
-import { HOST_PLUGIN } from '../../../shared/model/nodes/plugins.ts';
 import type { GenericClaim, NodeFacts } from '../../../shared/lanes/placement.ts';
 import { grownFloat64, grownInt32, grownUint8 } from '../../../shared/kit/columns.ts';
+import { FACTS } from '../../../shared/model/nodes/facts.ts';
 import type { CompiledProfile } from './compiled-profile.ts';
 import { bump, GenericInventory } from './generic-inventory.ts';
 import { Journal } from './journal.ts';
@@ -235,6 +235,6 @@ export class NodeTable {
 }
 
 const hostOf = (facts: NodeFacts | undefined): string | undefined =>
-  facts?.plugins?.find(({ type }) => type === HOST_PLUGIN)?.name;
+  facts?.plugins?.find(({ type }) => type === FACTS.host)?.name;
 
 const NO_CLAIMS: readonly GenericClaim[] = [];

@@ -2,13 +2,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { fc } from '../../../../test/support/fast-check.ts';
-import { HOST_PLUGIN } from '../../../shared/model/nodes/plugins.ts';
 import type {
   Explanation,
   GenericClaim,
   NodeFacts,
   Profile,
 } from '../../../shared/lanes/placement.ts';
+import { FACTS } from '../../../shared/model/nodes/facts.ts';
 import { Placer } from './placer.ts';
 import { nodeFacts, profile } from './testing/fixtures.ts';
 
@@ -248,7 +248,7 @@ test('[PL7] only one task per node can publish a given host port', () => {
 });
 
 const onHost = (host: string, zone: string): NodeFacts =>
-  nodeFacts({ plugins: [{ type: HOST_PLUGIN, name: host }] }, { labels: { zone } });
+  nodeFacts({ plugins: [{ type: FACTS.host, name: host }] }, { labels: { zone } });
 
 test('[PL7] two workers on the same Docker Engine share its host ports', () => {
   const nodes = [onHost('one', 'a'), onHost('one', 'b'), onHost('two', 'c')];

@@ -6,7 +6,6 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { after, before, describe, test } from 'node:test';
 import { until } from '../../../../test/support/until.ts';
-import { RUNTIME_PLUGIN } from '../../../shared/model/nodes/plugins.ts';
 import { AccessRequest, AccessStart } from '../../../shared/wire/gen/access.ts';
 import type { Task } from '../../../shared/wire/gen/objects.ts';
 import type { Dependencies } from '../core/dependencies.ts';
@@ -14,6 +13,7 @@ import { taskOomScore } from '../../../shared/host/oom-score.ts';
 import { Cancellation } from '../../../shared/host/tasks/cancellation.ts';
 import { CancelledError, ExitError } from '../../../shared/host/tasks/errors.ts';
 import type { LogOptions } from '../../../shared/host/tasks/output.ts';
+import { FACTS } from '../../../shared/model/nodes/facts.ts';
 import type { Controller, Executor } from './executor.ts';
 
 /** What a task of the suite does, said so that every executor can do it. */
@@ -152,7 +152,7 @@ export function executorContract(
       assert.notEqual(hostname, '');
       assert.notEqual(platform?.os, '');
       assert.ok((resources?.nanoCpus ?? 0) > 0 && (resources?.memoryBytes ?? 0) > 0);
-      const plugin = { type: RUNTIME_PLUGIN, name: executor.runtime };
+      const plugin = { type: FACTS.runtime, name: executor.runtime };
       assert.ok(engine?.plugins.some((p) => p.type === plugin.type && p.name === plugin.name));
     });
 

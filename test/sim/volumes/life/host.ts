@@ -1,13 +1,13 @@
 /** A Skein worker with its disk: it also reports its volumes, carries out orders, and gives images their VOLUME. */
 import { createHash } from 'node:crypto';
 import { StoreError } from '../../../../src/main/cluster/store/transaction.ts';
-import { MOUNTS_PLUGIN } from '../../../../src/shared/model/data/mount-labels.ts';
 import {
   ANONYMOUS,
   DATA_FROM_LABEL,
   VOLUMES_FROM_LABEL,
 } from '../../../../src/shared/model/data/node-data.ts';
 import { EPOCH_LABEL, RECORD_LABEL } from '../../../../src/shared/model/data/volume-guard.ts';
+import { FACTS } from '../../../../src/shared/model/nodes/facts.ts';
 import { RpcError } from '../../../../src/shared/rpc/errors.ts';
 import { SentChanges } from '../../../../src/shared/wire/gen/consequences.ts';
 import { TaskMounts } from '../../../../src/shared/wire/gen/mounts.ts';
@@ -72,7 +72,7 @@ export class Host {
     this.#stacks = stacks;
     engine.isSkein = true;
     engine.stopMs = 500;
-    engine.plugins = [{ type: MOUNTS_PLUGIN, name: 'previews' }];
+    engine.plugins = [{ type: FACTS.mounts, name: 'previews' }];
     engine.onCreate = ({ source, volumeOptions }) =>
       void stacks.set(source, volumeOptions?.labels[STACK_LABEL] ?? '');
     engine.amend = (task) => {

@@ -2,11 +2,11 @@
  * Workers that share a Docker Engine also share its bridges and their DNS names, so each receives the others'
  * tasks. A node with an engine of its own costs nothing. Pure.
  */
-import { HOST_PLUGIN } from '../../../../shared/model/nodes/plugins.ts';
 import {
   namedAttachments,
   reportedIdentity,
 } from '../../../../shared/model/networks/named-places.ts';
+import { factOf, FACTS } from '../../../../shared/model/nodes/facts.ts';
 import { getsTraffic } from '../../../../shared/model/tasks/task-condition.ts';
 import type { Node } from '../../../../shared/wire/gen/objects.ts';
 import { type NeighbourTask, Neighbours } from '../../../../shared/wire/gen/routes.ts';
@@ -54,8 +54,7 @@ export class NeighbourIndex {
   }
 
   #node(id: string, node: Node | undefined): boolean {
-    const plugins = node?.description?.engine?.plugins ?? [];
-    const host = plugins.find(({ type }) => type === HOST_PLUGIN)?.name;
+    const host = factOf(node, FACTS.host);
     const before = this.#hostOf.get(id);
     if (host === before) return false;
     const hadNeighbours = this.#beside(id).length > 0;

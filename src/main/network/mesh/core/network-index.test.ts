@@ -2,10 +2,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { fc } from '../../../../../test/support/fast-check.ts';
-import { HOST_PLUGIN } from '../../../../shared/model/nodes/plugins.ts';
-import { TUNNEL_PLUGIN, WIREGUARD_KEY_PLUGIN } from '../../../../shared/model/nodes/engines.ts';
 import { withEngineOutage } from '../../../../shared/model/nodes/engine-outage.ts';
 import { MachineTable } from '../../../../shared/model/networks/machine-table.ts';
+import { FACTS } from '../../../../shared/model/nodes/facts.ts';
 import { NODE_MESSAGE } from '../../../../shared/model/nodes/node-status.ts';
 import { Network, NetworkAttachment, Node, Task } from '../../../../shared/wire/gen/objects.ts';
 import { NetworkChanges } from '../../../../shared/wire/gen/routes.ts';
@@ -22,12 +21,12 @@ const NODE_IDS = Object.keys(HOSTS);
 
 function nodeOf(id: string, key = ''): Node {
   const addr = `10.9.0.${NODE_IDS.indexOf(id)}`;
-  const tunnel = HOSTS[id] === '' ? [] : [{ type: TUNNEL_PLUGIN, name: 'vxlan' }];
+  const tunnel = HOSTS[id] === '' ? [] : [{ type: FACTS.tunnel, name: 'vxlan' }];
   const plugins = [
     { type: 'Mesh', name: '7947' },
-    { type: HOST_PLUGIN, name: HOSTS[id] || 'other' },
+    { type: FACTS.host, name: HOSTS[id] || 'other' },
     ...tunnel,
-    ...(key === '' ? [] : [{ type: WIREGUARD_KEY_PLUGIN, name: key }]),
+    ...(key === '' ? [] : [{ type: FACTS.wireGuardKey, name: key }]),
   ];
   return Node.create({
     id,

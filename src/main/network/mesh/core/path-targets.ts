@@ -1,16 +1,12 @@
 /** The ports to which each node opens new connections as a check, chosen by the leader (PEER9, PEER10). Pure. */
-import { HOST_ADDRESS_PLUGIN } from '../../../../shared/model/networks/mesh-sources.ts';
 import {
   hostOf,
   isEngineNode,
   isLoopback,
   meshAddress,
 } from '../../../../shared/model/nodes/engines.ts';
-import {
-  ADDRESS_LOST_PLUGIN,
-  MANAGER_STOPPED_PLUGIN,
-} from '../../../../shared/model/nodes/node-faults.ts';
-import { pluginOf, RUNTIME_NONE, RUNTIME_PLUGIN } from '../../../../shared/model/nodes/plugins.ts';
+import { factOf, FACTS } from '../../../../shared/model/nodes/facts.ts';
+import { RUNTIME_NONE } from '../../../../shared/model/nodes/plugins.ts';
 import type { Node } from '../../../../shared/wire/gen/objects.ts';
 import type { ListPathTargetsResponse, PathTarget } from '../../../../shared/wire/gen/routes.ts';
 import { NodeSpecAvailability } from '../../../../shared/wire/gen/specs.ts';
@@ -28,13 +24,13 @@ const SUCCESSORS = 16;
 const takesPart = (node: Node | undefined): node is Node =>
   node?.status.state === NodeStatusState.READY &&
   !isEngineNode(node) &&
-  pluginOf(node, ADDRESS_LOST_PLUGIN) === undefined;
+  factOf(node, FACTS.addressLost) === undefined;
 
 /** A node whose mesh listens only on loopback reports no host address. */
 const needsMeshPort = (node: Node): boolean =>
   node.spec.availability !== NodeSpecAvailability.DRAIN &&
-  pluginOf(node, RUNTIME_PLUGIN) !== RUNTIME_NONE &&
-  pluginOf(node, HOST_ADDRESS_PLUGIN) !== undefined;
+  factOf(node, FACTS.runtime) !== RUNTIME_NONE &&
+  factOf(node, FACTS.hostAddress) !== undefined;
 
 function targetAt(peerId: string, address = ''): readonly PathTarget[] {
   const [host, port] = [hostOf(address), Number(/:(\d+)$/.exec(address)?.[1])];
@@ -61,7 +57,7 @@ export class PathTargets {
     const managers = this.#managers().flatMap(({ peer }) => peer ?? []);
     const clusterPorts = managers.flatMap(({ nodeId: id, addr }) => {
       const node = view.nodes.get(id);
-      const isRunning = takesPart(node) && pluginOf(node, MANAGER_STOPPED_PLUGIN) === undefined;
+      const isRunning = takesPart(node) && factOf(node, FACTS.managerStopped) === undefined;
       return isRunning && id !== nodeId ? targetAt(id, addr) : [];
     });
     const meshPorts = this.#successorsOf(nodeId).flatMap((id) => {

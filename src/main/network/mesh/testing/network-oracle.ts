@@ -12,8 +12,8 @@ import {
 } from '../../../../shared/model/networks/named-places.ts';
 import { isEncrypted } from '../../../../shared/model/networks/networks.ts';
 import { isUnresponsive } from '../../../../shared/model/nodes/node-status.ts';
-import { HOST_PLUGIN } from '../../../../shared/model/nodes/plugins.ts';
 import { attachmentTask } from '../../../../shared/model/networks/virtual-ip-table.ts';
+import { FACTS } from '../../../../shared/model/nodes/facts.ts';
 import type { Node, Task } from '../../../../shared/wire/gen/objects.ts';
 import {
   NeighbourPlace,
@@ -60,7 +60,7 @@ export function contentsOf(table: MachineTable, networkIds: readonly string[]): 
 type Placed = { task: Task; node: Node; place: NeighbourPlace; isEncrypted: boolean };
 
 const hostOf = (node: Node | undefined): string =>
-  node?.description?.engine?.plugins.find(({ type }) => type === HOST_PLUGIN)?.name ?? '';
+  node?.description?.engine?.plugins.find(({ type }) => type === FACTS.host)?.name ?? '';
 
 const hasTunnel = (node: Node): boolean => tunnelAddress(node) !== undefined;
 

@@ -1,12 +1,7 @@
 /** A store with the service `s`, which has a port, a route and a network, and whose task `old` runs on `entry`. */
 import assert from 'node:assert/strict';
-import {
-  MESH_PLUGIN,
-  TUNNEL_PLUGIN,
-  VIRTUAL_IP_PLUGIN,
-} from '../../../../shared/model/nodes/engines.ts';
+import { FACTS } from '../../../../shared/model/nodes/facts.ts';
 import { NODE_MESSAGE } from '../../../../shared/model/nodes/node-status.ts';
-import { HOST_PLUGIN, RUNTIME_PLUGIN } from '../../../../shared/model/nodes/plugins.ts';
 import { Node, Service, Task } from '../../../../shared/wire/gen/objects.ts';
 import { MountType, NodeStatusState, TaskState } from '../../../../shared/wire/gen/types.ts';
 import { VolumeMode, VolumeRecord } from '../../../../shared/wire/gen/volume_records.ts';
@@ -19,11 +14,11 @@ const { RUNNING, SHUTDOWN } = TaskState;
 
 function nodeOf(id: string, mesh: string): Node {
   const plugins = [
-    { type: RUNTIME_PLUGIN, name: 'docker' },
-    { type: MESH_PLUGIN, name: mesh },
-    { type: HOST_PLUGIN, name: id },
-    { type: TUNNEL_PLUGIN, name: 'vxlan' },
-    { type: VIRTUAL_IP_PLUGIN, name: 'nftables' },
+    { type: FACTS.runtime, name: 'docker' },
+    { type: FACTS.mesh, name: mesh },
+    { type: FACTS.host, name: id },
+    { type: FACTS.tunnel, name: 'vxlan' },
+    { type: FACTS.virtualIp, name: 'nftables' },
   ];
   const status = { state: NodeStatusState.READY, addr: mesh.split(':')[0] ?? '' };
   return Node.create({ id, status, description: { engine: { plugins } } });

@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Env } from '../../../../shared/kit/env.ts';
-import { HOST_NETWORK_PLUGIN } from '../../../../shared/model/networks/host-networks.ts';
 import { hostSubnets } from './host-subnets.ts';
 import { initialNetworkSpecs } from '../../../../shared/model/networks/networks.ts';
+import { FACTS } from '../../../../shared/model/nodes/facts.ts';
 import type { Init } from '../../../../shared/wire/runtime.ts';
 import {
   Cluster,
@@ -501,5 +501,5 @@ test('[AL32] a VPC around a node is assumed only in the default pools', () => {
 });
 
 function reporting(name: string): Init<Node> {
-  return { description: { engine: { plugins: [{ type: HOST_NETWORK_PLUGIN, name }] } } };
+  return { description: { engine: { plugins: [{ type: FACTS.hostNetwork, name }] } } };
 }

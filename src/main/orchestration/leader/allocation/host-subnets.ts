@@ -1,7 +1,7 @@
 /** The subnets that nodes' hosts are on, which automatic subnets avoid (rule AL32). */
 import { NEW_CLUSTER_POOL } from '../../../../shared/model/networks/address-pools.ts';
 import { formatSubnet, parseSubnet } from '../../../../shared/model/addresses.ts';
-import { HOST_NETWORK_PLUGIN } from '../../../../shared/model/networks/host-networks.ts';
+import { FACTS, factsOf } from '../../../../shared/model/nodes/facts.ts';
 import type { Node } from '../../../../shared/wire/gen/objects.ts';
 
 /** A cloud host has no routes to the other subnets of its VPC, which is usually a /16. */
@@ -13,11 +13,9 @@ const LAN_PREFIX = 24;
 /** @param pools the cluster's. In pools that the user chose, no VPC is assumed */
 export function hostSubnets(nodes: Iterable<Node>, pools: readonly string[]): readonly string[] {
   const texts = new Set<string>();
-  for (const { description, status } of nodes) {
-    for (const { type, name } of description?.engine?.plugins ?? []) {
-      if (type === HOST_NETWORK_PLUGIN) texts.add(name);
-    }
-    const octets = /^\d+\.\d+\.\d+\./.exec(status.addr)?.[0];
+  for (const node of nodes) {
+    for (const subnet of factsOf(node, FACTS.hostNetwork)) texts.add(subnet);
+    const octets = /^\d+\.\d+\.\d+\./.exec(node.status.addr)?.[0];
     if (octets !== undefined) texts.add(`${octets}0/${LAN_PREFIX}`);
   }
   if (pools.length === 0 || pools.join() === NEW_CLUSTER_POOL) {

@@ -7,11 +7,8 @@ import {
   type NodeFacts,
   type Profile,
 } from '../../../../shared/lanes/placement.ts';
-import {
-  RUNTIME_LABEL,
-  RUNTIME_NONE,
-  RUNTIME_PLUGIN,
-} from '../../../../shared/model/nodes/plugins.ts';
+import { FACTS, hasFact } from '../../../../shared/model/nodes/facts.ts';
+import { RUNTIME_LABEL, RUNTIME_NONE } from '../../../../shared/model/nodes/plugins.ts';
 import { constraintSubject } from '../../../../shared/model/placement/constraints.ts';
 import { networkNodeOf } from '../../../../shared/model/placement/network-limits.ts';
 import { isAvailable, isOnlyDrained } from '../../../../shared/model/nodes/node-status.ts';
@@ -22,11 +19,7 @@ import { PortConfigPublishMode, type GenericResource } from '../../../../shared/
 
 /** Whether a node is available and has an executor. */
 export function canRunTasks(node: Node): boolean {
-  const plugins = node.description?.engine?.plugins ?? [];
-  const runsNone = plugins.some(
-    ({ type, name }) => type === RUNTIME_PLUGIN && name === RUNTIME_NONE,
-  );
-  return isAvailable(node) && !runsNone;
+  return isAvailable(node) && !hasFact(node, FACTS.runtime, RUNTIME_NONE);
 }
 
 export function nodeFacts(node: Node): NodeFacts {

@@ -5,7 +5,7 @@ import {
   isIngressNetwork,
   networkDriver,
 } from '../../../../shared/model/networks/networks.ts';
-import { HOST_PLUGIN } from '../../../../shared/model/nodes/plugins.ts';
+import { FACTS } from '../../../../shared/model/nodes/facts.ts';
 import { hasEnded, isDead, isWanted } from '../../../../shared/model/states.ts';
 import type { Node, Service, Task } from '../../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
@@ -27,7 +27,7 @@ export class Hosts {
   of(node: Node): Host {
     return this.#byId.getOrInsertComputed(node.id, () => {
       const facts = nodeFacts(node);
-      const name = facts.plugins?.find(({ type }) => type === HOST_PLUGIN)?.name ?? node.id;
+      const name = facts.plugins?.find(({ type }) => type === FACTS.host)?.name ?? node.id;
       return new Host(facts, this.#portsByHost.getOrInsert(name, new Map()));
     });
   }

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { FACTS } from '../../../../shared/model/nodes/facts.ts';
 import {
   isOnTrial,
   successionOf,
   TRIAL_LABEL,
 } from '../../../../shared/model/services/succession.ts';
-import { VIRTUAL_IP_PLUGIN } from '../../../../shared/model/nodes/engines.ts';
 import { InspectPortsResponse } from '../../../../shared/wire/gen/routes.ts';
 import {
   type ContainerSpec,
@@ -64,7 +64,7 @@ async function deploy(fleet: Fleet, image: string, { container, labels, ...more 
 async function running(inspectPorts: InspectPorts, variant?: Variant): Promise<Fleet> {
   const fleet = new Fleet(1n, 1);
   const description = NodeDescription.create({
-    engine: { plugins: [{ type: VIRTUAL_IP_PLUGIN }] },
+    engine: { plugins: [{ type: FACTS.virtualIp }] },
   });
   void fleet.store.update((tx) => tx.nodes.update({ ...tx.nodes.get('n1')!, description }));
   await fleet.pass(1000);

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { MOUNTS_PLUGIN } from '../../../../shared/model/data/mount-labels.ts';
 import { divergedDoubt } from '../../../../shared/model/data/volume-place.ts';
+import { FACTS } from '../../../../shared/model/nodes/facts.ts';
 import { SentChanges } from '../../../../shared/wire/gen/consequences.ts';
 import { Node, Service, Task } from '../../../../shared/wire/gen/objects.ts';
 import { MountType, NodeStatusState, TaskState } from '../../../../shared/wire/gen/types.ts';
@@ -31,7 +31,7 @@ async function checked(...answers: (Init<SentChanges> | string)[]) {
     sentDirectories(leading, { holders: () => [], preview }, { silenceMsOf: () => 0 }),
   ]);
   await lab.write((tx) => {
-    const description = { engine: { plugins: [{ type: MOUNTS_PLUGIN, name: 'previews' }] } };
+    const description = { engine: { plugins: [{ type: FACTS.mounts, name: 'previews' }] } };
     for (const id of ['a', 'b'])
       tx.nodes.create(Node.create({ id, description, status: { state: NodeStatusState.READY } }));
     const mounts = [{ type: MountType.VOLUME, source: 'conf', target: '/conf' }];

@@ -11,11 +11,11 @@ import {
 import { DATA_LABEL, SHARED } from '../../../../shared/model/data/data-sharing.ts';
 import { mountsOf } from '../../../../shared/model/tasks/docker-socket.ts';
 import type { PathState } from '../../../../shared/model/data/host-paths.ts';
-import { mountLabelKey, MOUNTS_PLUGIN } from '../../../../shared/model/data/mount-labels.ts';
+import { mountLabelKey } from '../../../../shared/model/data/mount-labels.ts';
 import { BIND_LABEL } from '../../../../shared/model/data/node-data.ts';
+import { FACTS } from '../../../../shared/model/nodes/facts.ts';
 import { NODE_MESSAGE } from '../../../../shared/model/nodes/node-status.ts';
 import { timestampOf } from '../../../../shared/model/time.ts';
-import { RUNTIME_PLUGIN } from '../../../../shared/model/nodes/plugins.ts';
 import { PlannedChange } from '../../../../shared/wire/gen/consequences.ts';
 import { type ChangedFile, ReportMountsRequest } from '../../../../shared/wire/gen/mounts.ts';
 import { NodeSpecAvailability, ServiceSpec } from '../../../../shared/wire/gen/specs.ts';
@@ -92,8 +92,8 @@ async function open(disks: Record<string, PathState> = {}) {
   const cluster = new PlacementCluster();
   const { store } = cluster;
   const plugins = [
-    { type: RUNTIME_PLUGIN, name: 'docker' },
-    { type: MOUNTS_PLUGIN, name: 'paths' },
+    { type: FACTS.runtime, name: 'docker' },
+    { type: FACTS.mounts, name: 'paths' },
   ];
   for (const id of ['a', 'b', 'c'])
     await cluster.node(id, { description: { hostname: id, engine: { plugins } } });

@@ -1,7 +1,6 @@
 /** Watches a node's Docker Engine and its disk, and puts an outage into the node's description. */
 import { availableParallelism, hostname, machine, totalmem } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { RUNTIME_PLUGIN } from '../../../../shared/model/nodes/plugins.ts';
 import {
   type EngineOutage,
   engineOutageOf,
@@ -14,6 +13,7 @@ import type { StatusUpdate } from '../../../orchestration/agent/tasks.ts';
 import { engineStorage } from '../../../base/kit/engine-info.ts';
 import { pingEngine } from '../../../base/kit/ping-engine.ts';
 import { whyOf } from '../../../../shared/kit/why.ts';
+import { FACTS } from '../../../../shared/model/nodes/facts.ts';
 import type { Log } from '../../../log.ts';
 import { DiskProbe, type DiskProbeOptions } from './disk-probe.ts';
 
@@ -211,5 +211,5 @@ const hostDescription = (): NodeDescription =>
     hostname: hostname(),
     platform: { architecture: machine(), os: 'linux' },
     resources: { nanoCpus: availableParallelism() * 1e9, memoryBytes: totalmem() },
-    engine: { plugins: [{ type: RUNTIME_PLUGIN, name: 'docker' }] },
+    engine: { plugins: [{ type: FACTS.runtime, name: 'docker' }] },
   });

@@ -1,11 +1,11 @@
 /** Starts the components that carry a worker's traffic: port probe, traffic process, HTTP proxy and mesh. */
 import type { OpenTask } from '../../../../shared/lanes/mesh.ts';
 import type { ExecutorChoice } from '../../../../shared/lanes/tasks.ts';
+import { FACTS } from '../../../../shared/model/nodes/facts.ts';
 import { type PluginDescription, TaskState } from '../../../../shared/wire/gen/types.ts';
 import type { TaskDatabase } from '../../../orchestration/agent/task-database.ts';
 import { transferSocketIn } from '../../../workloads/volumes/worker/volume-work.ts';
 import { endTrafficProcesses, TrafficSupervisor } from '../../../network/traffic/supervisor.ts';
-import { TRAFFIC_PLUGIN } from '../../../../shared/model/nodes/node-faults.ts';
 import { CacheFile } from '../../../orchestration/agent/cache-file.ts';
 import { NodeEdge } from '../../../network/https/node.ts';
 import { MeshFile } from '../../../network/mesh/mesh-file.ts';
@@ -49,7 +49,7 @@ export class WorkerNetworking {
 
   faults(): PluginDescription[] {
     const name = this.#supervisor?.problem ?? '';
-    return name === '' ? [] : [{ type: TRAFFIC_PLUGIN, name }];
+    return name === '' ? [] : [{ type: FACTS.trafficFault, name }];
   }
 
   #startProbe(runsContainers: boolean, database: TaskDatabase): Promise<void> {

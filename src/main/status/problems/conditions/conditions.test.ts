@@ -1,10 +1,9 @@
 /** The conditions of services, under the real controllers in virtual time. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { MESH_PLUGIN, TUNNEL_PLUGIN } from '../../../../shared/model/nodes/engines.ts';
-import { RUNTIME_PLUGIN } from '../../../../shared/model/nodes/plugins.ts';
 import { HTTPS_LABELS } from '../../../../shared/model/routes/https-settings.ts';
 import { PUBLIC_ADDRESS_LABEL } from '../../../../shared/model/networks/public-addresses.ts';
+import { FACTS } from '../../../../shared/model/nodes/facts.ts';
 import { SCHEDULE_LABEL } from '../../../../shared/model/services/schedule.ts';
 import { stoppedSpec } from '../../../../shared/model/stopped.ts';
 import { CAUSE_WORDS } from '../../../../shared/model/tasks/task-cause.ts';
@@ -277,7 +276,7 @@ test('[PRB84] a split network is a cause and a problem, until the hosts have tun
     fleet.write((tx) => {
       for (const [at, node] of [...tx.nodes.all()].entries()) {
         const mesh = { type: 'Mesh', name: `10.0.0.${at + 1}:7946` };
-        const plugins = [{ type: RUNTIME_PLUGIN, name: 'docker' }, mesh, ...more];
+        const plugins = [{ type: FACTS.runtime, name: 'docker' }, mesh, ...more];
         const { description } = Node.create({ description: { engine: { plugins } } });
         tx.nodes.update({ ...node, description });
       }
@@ -290,7 +289,7 @@ test('[PRB84] a split network is a cause and a problem, until the hosts have tun
   await describeNodes();
   assert.equal(await fleet.brief(), 'degraded 2/2 network-split');
   assert.match((await fleet.problems()).join(), /^network-split: .*do not extend to other hosts/);
-  await describeNodes({ type: TUNNEL_PLUGIN, name: 'vxlan' });
+  await describeNodes({ type: FACTS.tunnel, name: 'vxlan' });
   assert.equal(await fleet.brief(), 'serving 2/2');
 });
 
@@ -300,7 +299,7 @@ test('[PRB84] a network is judged by the tasks of all its services', async () =>
   const source = new SplitNetworks(context);
   context.store.watch(({ changes }) => source.onChanges(changes));
   const split = async () => (await source.read()).found.map(({ name }) => name).toSorted();
-  const description = { engine: { plugins: [{ type: RUNTIME_PLUGIN, name: 'docker' }] } };
+  const description = { engine: { plugins: [{ type: FACTS.runtime, name: 'docker' }] } };
   const runOnNewNode = (id: string, networkId: string) =>
     lab.write((tx) => {
       tx.nodes.create(Node.create({ id, description, status: { state: NodeStatusState.READY } }));
@@ -334,7 +333,7 @@ test('[PRB13] the conditions for a stack include no other service, even by its I
 test('[PRB93] a blocked port comes with both commands, unless its address is private', async () => {
   const fleet = new Judged(1);
   const { description } = Node.create({
-    description: { engine: { plugins: [{ type: MESH_PLUGIN, name: '7947' }] } },
+    description: { engine: { plugins: [{ type: FACTS.mesh, name: '7947' }] } },
   });
   await fleet.write((tx) =>
     tx.nodes.update({ ...(tx.nodes.get('n1') ?? assert.fail()), description }),
@@ -407,8 +406,8 @@ for (const [title, route, first, second, expected, entryNodes = ''] of [
           hostname: id,
           engine: {
             plugins: [
-              { type: RUNTIME_PLUGIN, name: 'container' },
-              { type: MESH_PLUGIN, name: '7947' },
+              { type: FACTS.runtime, name: 'container' },
+              { type: FACTS.mesh, name: '7947' },
             ],
           },
         },

@@ -1,8 +1,8 @@
 /** From the nodes' reports of silent paths to the problem, in virtual time. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { FACTS } from '../../../../shared/model/nodes/facts.ts';
 import { NODE_MESSAGE } from '../../../../shared/model/nodes/node-status.ts';
-import { HOST_PLUGIN } from '../../../../shared/model/nodes/plugins.ts';
 import { Node } from '../../../../shared/wire/gen/objects.ts';
 import { ListPortsResponse, SilentPath } from '../../../../shared/wire/gen/routes.ts';
 import { NodeStatusState } from '../../../../shared/wire/gen/types.ts';
@@ -22,7 +22,7 @@ async function setUp() {
   for (const id of ['a', 'b', 'c']) {
     const description = {
       hostname: id,
-      engine: { plugins: [{ type: HOST_PLUGIN, name: `engine-${id}` }] },
+      engine: { plugins: [{ type: FACTS.host, name: `engine-${id}` }] },
     };
     await lab.write((tx) =>
       tx.nodes.create(Node.create({ id, description, status: { state: READY } })),

@@ -1,32 +1,26 @@
 /** Nodes that report that their manager has stopped, that their traffic process or DNS server fails, or that their host has lost its address or blocks its containers. */
 import { nodeName, skeinCommand } from '../../../../shared/client/diagnosis/diagnosis.ts';
-import {
-  ADDRESS_LOST_PLUGIN,
-  faultOf,
-  FORWARD_PLUGIN,
-  MANAGER_STOPPED_PLUGIN,
-  RESOLVER_PLUGIN,
-  TRAFFIC_PLUGIN,
-} from '../../../../shared/model/nodes/node-faults.ts';
+import { type Fact, factOf, FACTS } from '../../../../shared/model/nodes/facts.ts';
+import { isDown } from '../../../../shared/model/states.ts';
 import { printable } from '../../../../shared/restic/output.ts';
 import type { Node } from '../../../../shared/wire/gen/objects.ts';
-import { NodeRole, NodeStatusState } from '../../../../shared/wire/gen/types.ts';
+import { NodeRole } from '../../../../shared/wire/gen/types.ts';
 import type { ProblemsContext } from '../context.ts';
 import { forwardFinding } from './forward-blocked.ts';
 import type { Found, ProblemSource, SourceReport } from '../source.ts';
 
 /** The description of a node that is down may be out of date. */
-const reported = ({ status, description }: Node, plugin: string): string | undefined =>
-  status.state === NodeStatusState.DOWN ? undefined : faultOf(description, plugin);
+const reported = (node: Node, fact: Fact): string | undefined =>
+  isDown(node) ? undefined : factOf(node, fact);
 
 export const whyManagerStopped = (node: Node): string | undefined =>
-  node.role === NodeRole.MANAGER ? reported(node, MANAGER_STOPPED_PLUGIN) : undefined;
+  node.role === NodeRole.MANAGER ? reported(node, FACTS.managerStopped) : undefined;
 
 function* problemsOf(node: Node, lostAddress: string | undefined): Generator<Found> {
   const stopped = whyManagerStopped(node);
-  const traffic = reported(node, TRAFFIC_PLUGIN);
-  const resolver = reported(node, RESOLVER_PLUGIN);
-  const forward = reported(node, FORWARD_PLUGIN);
+  const traffic = reported(node, FACTS.trafficFault);
+  const resolver = reported(node, FACTS.resolverFault);
+  const forward = reported(node, FACTS.forwardBlocked);
   if ((stopped ?? lostAddress ?? traffic ?? resolver ?? forward) === undefined) return;
   const command = skeinCommand('cluster', 'status');
   const about = { kind: 'node', objectId: node.id, name: nodeName(node), command } as const;
@@ -57,7 +51,7 @@ export function nodeFaults(
   const lostBy = (node: Node): string | undefined =>
     node.id === context.security.identity.nodeId
       ? context.lostAddress?.()
-      : reported(node, ADDRESS_LOST_PLUGIN);
+      : reported(node, FACTS.addressLost);
   let report: SourceReport | undefined;
   let own: string | undefined;
   return {

@@ -7,12 +7,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { until } from '../../../../../test/support/until.ts';
-import { MOUNTS_PLUGIN } from '../../../../shared/model/data/mount-labels.ts';
 import { MARKER_FILE, markerText } from '../../../../shared/model/data/volume-marker.ts';
 import { Node } from '../../../../shared/wire/gen/objects.ts';
 import { NodeStatusState } from '../../../../shared/wire/gen/types.ts';
 import { VolumeMode, VolumeRecord } from '../../../../shared/wire/gen/volume_records.ts';
 import { engineClient } from '../../../../shared/host/docker/client.ts';
+import { FACTS } from '../../../../shared/model/nodes/facts.ts';
 import { VolumeKeeper } from '../../../../workers/tasks/executors/docker/volumes/volume-keeper.ts';
 import { openControlSocket } from '../../../cli/testing/control-socket.ts';
 import { nodeWithDocker, runAnonymous } from '../../../commands/testing/anonymous-stack.ts';
@@ -154,7 +154,7 @@ test('[VAPI24] adopt names the file that a copy of an anonymous volume lacks', a
 });
 
 test('[VAPI23] adopt refuses a ready node whose Docker Engine has just frozen', async (t) => {
-  const description = { engine: { plugins: [{ type: MOUNTS_PLUGIN, name: 'paths' }] } };
+  const description = { engine: { plugins: [{ type: FACTS.mounts, name: 'paths' }] } };
   await using socket = await openControlSocket({
     nodes: [Node.create({ id: 'manager', description, status: { state: NodeStatusState.READY } })],
   });

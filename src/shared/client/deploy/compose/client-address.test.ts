@@ -11,10 +11,10 @@ import {
   NO_PORT_OPTIONS,
   portOptionsOf,
 } from '../../../model/networks/port-options.ts';
-import { PUBLIC_ADDRESS_PLUGIN } from '../../../model/networks/public-addresses.ts';
 import { Node } from '../../../wire/gen/objects.ts';
 import { NodeStatusState } from '../../../wire/gen/types.ts';
 import { deployFile, storedSpec } from '../testing/compose-project.ts';
+import { FACTS } from '../../../model/nodes/facts.ts';
 
 const node = (
   id: string,
@@ -94,7 +94,7 @@ test('[MNG31] it says nothing of a service that has no visitors, or does not nee
 
 test('[MNG31] IPv6 visitors are announced if a node has such an address and the port listens on it', async () => {
   const plugins = ABLE.description?.engine?.plugins ?? [];
-  const dual = node('dual', [...plugins, { type: PUBLIC_ADDRESS_PLUGIN, name: '2001:db8::1' }]);
+  const dual = node('dual', [...plugins, { type: FACTS.publicAddress, name: '2001:db8::1' }]);
   for (const [host, port, expected] of [
     [dual, '80:80', true],
     [dual, '0.0.0.0:80:80', false],

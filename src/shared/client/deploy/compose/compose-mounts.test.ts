@@ -1,7 +1,5 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { MOUNTS_PLUGIN } from '../../../model/data/mount-labels.ts';
-import { RUNTIME_PLUGIN } from '../../../model/nodes/plugins.ts';
 import { containerOf } from '../../../spec/edit.ts';
 import { readStack } from '../../../stack/in-memory.ts';
 import { Node } from '../../../wire/gen/objects.ts';
@@ -11,10 +9,12 @@ import { openControlSocket } from '../../../../main/cli/testing/control-socket.t
 import { plan } from '../plan/plan.ts';
 import { readState } from '../state.ts';
 import { decodeSpec } from '../steps.ts';
+import { FACTS } from '../../../model/nodes/facts.ts';
+import type { Plugin } from '../../../model/nodes/plugins.ts';
 
 const nodeWith = (...abilities: readonly string[]): Node => {
-  const plugins = abilities.map((name) => ({ type: MOUNTS_PLUGIN, name }));
-  plugins.push({ type: RUNTIME_PLUGIN, name: 'docker' });
+  const plugins: Plugin[] = abilities.map((name) => ({ type: FACTS.mounts, name }));
+  plugins.push({ type: FACTS.runtime, name: 'docker' });
   return Node.create({ description: { engine: { plugins } } });
 };
 

@@ -2,13 +2,13 @@
 import { mkdirSync, readdirSync } from 'node:fs';
 import { availableParallelism, hostname, machine, platform, totalmem } from 'node:os';
 import { join } from 'node:path';
-import { HOST_PLUGIN, RUNTIME_PLUGIN } from '../../../../shared/model/nodes/plugins.ts';
 import { expandContainerSpec, templateContext } from '../../../../shared/model/tasks/templates.ts';
 import type { Task } from '../../../../shared/wire/gen/objects.ts';
 import { NodeDescription } from '../../../../shared/wire/gen/types.ts';
 import type { Dependencies } from '../../core/dependencies.ts';
 import { FatalError } from '../../../../shared/host/tasks/errors.ts';
 import type { ExecutorLog } from '../../../../shared/host/tasks/output.ts';
+import { FACTS } from '../../../../shared/model/nodes/facts.ts';
 import type { Controller, Executor, ExecutorNode } from '../executor.ts';
 import { machineId } from '../machine.ts';
 import { TaskFiles } from '../task-files.ts';
@@ -59,7 +59,7 @@ export function processExecutor(
 /** Identifies the host whose ports the tasks use. Without a machine ID, each worker counts as its own host. */
 function hostPlugin(): { type: string; name: string }[] {
   const name = machineId();
-  return name === undefined ? [] : [{ type: HOST_PLUGIN, name }];
+  return name === undefined ? [] : [{ type: FACTS.host, name }];
 }
 
 class ProcessExecutor implements Executor {
@@ -83,7 +83,7 @@ class ProcessExecutor implements Executor {
         plugins: [
           { type: 'Network', name: 'host' },
           ...hostPlugin(),
-          { type: RUNTIME_PLUGIN, name: 'process' },
+          { type: FACTS.runtime, name: 'process' },
         ],
       },
     });

@@ -5,7 +5,6 @@
  * A task's random values depend only on the seed, its ID and the kind of draw, not on timing or the thread.
  */
 import type { Task } from '../../../../shared/wire/gen/objects.ts';
-import { RUNTIME_PLUGIN } from '../../../../shared/model/nodes/plugins.ts';
 import { ARCHIVES_LABEL } from '../../../../shared/model/data/sent-archives.ts';
 import { HOST_ACCESS_LABEL, JOIN_LABEL } from '../../../../shared/model/tasks/host-access.ts';
 import { hostOfferPlugins } from '../../../../shared/model/placement/host-offer.ts';
@@ -15,6 +14,7 @@ import type { Agenda, Appointment } from '../../../../shared/kit/agenda.ts';
 import type { Cancellation } from '../../../../shared/host/tasks/cancellation.ts';
 import { CancelledError, ExitError, FatalError } from '../../../../shared/host/tasks/errors.ts';
 import type { LogRecord } from '../../../../shared/host/tasks/output.ts';
+import { FACTS } from '../../../../shared/model/nodes/facts.ts';
 import type { Controller, Executor, ExecutorNode } from '../executor.ts';
 import { DEFAULT_PLAN, planFor, type SimulatedPlan, type Span } from './plan.ts';
 
@@ -52,7 +52,7 @@ export function simulatedExecutor(
         [JOIN_LABEL]: 'true',
       },
       plugins: [
-        { type: RUNTIME_PLUGIN, name: 'simulated' },
+        { type: FACTS.runtime, name: 'simulated' },
         ...['overlay', 'host', 'bridge'].map((name) => ({ type: 'Network', name })),
         { type: 'Volume', name: 'local' },
         ...hostOfferPlugins({

@@ -1,11 +1,8 @@
 /** Settings of Docker Engine that its API does not show, read from its flags and its configuration file. */
 import { existsSync } from 'node:fs';
 import { readdir, readFile, readlink } from 'node:fs/promises';
-import {
-  BRIDGE_BINDING_PLUGIN,
-  HOST_BINDING_PLUGIN,
-} from '../../../../../shared/model/networks/default-address.ts';
 import { ALL_IPV4 } from '../../../../../shared/model/networks/port-options.ts';
+import { FACTS } from '../../../../../shared/model/nodes/facts.ts';
 import type { Plugin } from '../../../../../shared/model/nodes/plugins.ts';
 
 /** Resolves with the text of one of the engine's files, or with '' if there is none. */
@@ -24,8 +21,8 @@ export async function bindingsOf(words: readonly string[], read: Read): Promise<
   const settings = [...words, await read(configFileOf(words))].join('\n');
   const addressBy = (pattern: RegExp): string => pattern.exec(settings)?.[1] ?? ALL_IPV4;
   return [
-    { type: HOST_BINDING_PLUGIN, name: addressBy(/\.host_binding_ipv4(?:=|"\s*:\s*")([\w.:]+)/) },
-    { type: BRIDGE_BINDING_PLUGIN, name: addressBy(/(?:^--ip[=\n]|"ip"\s*:\s*")([\w.:]+)/m) },
+    { type: FACTS.hostBinding, name: addressBy(/\.host_binding_ipv4(?:=|"\s*:\s*")([\w.:]+)/) },
+    { type: FACTS.bridgeBinding, name: addressBy(/(?:^--ip[=\n]|"ip"\s*:\s*")([\w.:]+)/m) },
   ];
 }
 

@@ -8,7 +8,7 @@ import { hasLegacyTable } from '../../../../../shared/host/firewall-changes.ts';
 import { KernelTables } from '../../../../../shared/host/netlink.ts';
 import type { ExecutorLog } from '../../../../../shared/host/tasks/output.ts';
 import { whyOf } from '../../../../../shared/kit/why.ts';
-import { FORWARD_PLUGIN } from '../../../../../shared/model/nodes/node-faults.ts';
+import { FACTS } from '../../../../../shared/model/nodes/facts.ts';
 import type { PluginDescription } from '../../../../../shared/wire/gen/types.ts';
 import { areCutApart, type BridgeMember } from './bridge-probe.ts';
 import { forwardChains } from './firewall-nftables.ts';
@@ -54,7 +54,7 @@ export class ForwardCheck {
     const isCut = (await Promise.all(verdicts)).includes(true);
     this.#passed = isCut ? undefined : state;
     this.#plugins = isCut
-      ? [{ type: FORWARD_PLUGIN, name: [...(await forwardChains()), 'iptables'].join(',') }]
+      ? [{ type: FACTS.forwardBlocked, name: [...(await forwardChains()), 'iptables'].join(',') }]
       : [];
   }
 

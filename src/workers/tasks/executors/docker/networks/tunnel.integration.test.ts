@@ -3,8 +3,8 @@ import { mkdtempDisposable, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { HOST_MTU_PLUGIN } from '../../../../../shared/model/networks/network-mtu.ts';
 import { tunnelPlugins } from './tunnel.ts';
+import { FACTS } from '../../../../../shared/model/nodes/facts.ts';
 
 const IP = `#!/bin/sh
 while [ -e "$0.hang" ]; do sleep 0.1; done
@@ -31,7 +31,7 @@ test('a node describes the MTU of its routes to the managers, also while ip hang
   }))
     assert.equal((await tunnelPlugins(['0.0.0.0', manager])).at(-1)?.name, mtu);
   const plugins = await tunnelPlugins();
-  assert.deepEqual(plugins.at(-1), { type: HOST_MTU_PLUGIN, name: '1400' });
+  assert.deepEqual(plugins.at(-1), { type: FACTS.hostMtu, name: '1400' });
   await writeFile(`${ip}.hang`, '');
   // A new address, for which `ip` has to run.
   assert.deepEqual(await tunnelPlugins(['100.64.0.4']), plugins);

@@ -8,15 +8,10 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { run } from '../../../../../shared/host/run.ts';
 import { whyOf } from '../../../../../shared/kit/why.ts';
 import type { Plugin } from '../../../../../shared/model/nodes/plugins.ts';
-import {
-  isLoopback,
-  TUNNEL_PLUGIN,
-  WIREGUARD_TUNNEL,
-} from '../../../../../shared/model/nodes/engines.ts';
+import { isLoopback, WIREGUARD_TUNNEL } from '../../../../../shared/model/nodes/engines.ts';
 import {
   bridgeMtu,
   ETHERNET_MTU,
-  HOST_MTU_PLUGIN,
   MTU_OPTION,
 } from '../../../../../shared/model/networks/network-mtu.ts';
 import { isEncrypted, VXLAN_LIST_OPTION } from '../../../../../shared/model/networks/networks.ts';
@@ -27,6 +22,7 @@ import {
 } from '../../../../../shared/model/networks/tunnels.ts';
 import type { Network } from '../../../../../shared/wire/gen/objects.ts';
 import type { ExecutorLog } from '../../../../../shared/host/tasks/output.ts';
+import { FACTS } from '../../../../../shared/model/nodes/facts.ts';
 import { addEncryptedTunnel, canEncrypt, removeUnusedNamespace } from './encrypted-tunnel.ts';
 import { clampMss, removeMssClamp } from './mss-clamp.ts';
 import { askIp } from './routing.ts';
@@ -129,8 +125,8 @@ export async function tunnelPlugins(
 ): Promise<readonly Plugin[]> {
   const means = (await canEncrypt()) ? ['vxlan', WIREGUARD_TUNNEL] : ['vxlan'];
   return [
-    ...means.map((name) => ({ type: TUNNEL_PLUGIN, name })),
-    { type: HOST_MTU_PLUGIN, name: String(await recentHostMtu(clusterHosts)) },
+    ...means.map((name) => ({ type: FACTS.tunnel, name })),
+    { type: FACTS.hostMtu, name: String(await recentHostMtu(clusterHosts)) },
   ];
 }
 
