@@ -57,7 +57,7 @@ async function measure(session: Session, proxies: readonly Proxy[], work: Work):
       const before = cpuSeconds(proxy);
       await load(proxy, work);
       if (proxy.name.startsWith('skein')) await sleep(LAST_BATCH_MS);
-      // The kernel counts in hundredths of a second.
+      // Count at least 10 ms, the resolution of the kernel's CPU times.
       const used = Math.max(0.01, cpuSeconds(proxy) - before);
       if (round > 0) rates.get(proxy.name)?.push(work.count / used);
     }

@@ -36,9 +36,14 @@ const SERVE = 'echo hello >/index.html; echo serving; exec httpd -f -h /';
 
 /** The values of `--subjects`. The manager runs even if it is not named. */
 const SUBJECTS = ['manager', 'worker', 'companion', 'shop'] as const;
-/** V8 returns unused heap to the system some seconds after a thread's last work. */
+/**
+ * How long to wait before reading memory: V8 returns unused heap only some seconds after a thread's
+ * last work.
+ */
 const SETTLE_MS = { tiny: 0, short: 40_000, full: 120_000 } as const;
-/** The HTTP thread exits a minute after its last connection. */
+/**
+ * How long to wait for the HTTP thread to exit, which it does a minute after its last connection.
+ */
 const HTTP_EXIT_MS = 80_000;
 const CONSOLE_MS = 40_000;
 
@@ -136,7 +141,8 @@ async function useFeatures(
   const flags = ['--name=web', '--constraint=node.role==manager', `--route=${HOST}:80,tls=local`];
   const quickly = ['-q', '--resolve-image=never', '--update-monitor=1s'];
   await skein('service', 'create', ...flags, ...quickly, 'busybox', 'sh', '-c', SERVE);
-  // The console listens on the namespace's loopback interface.
+  // Run curl in the node's network namespace, because the console listens on its loopback
+  // interface.
   const curl = async (...words: readonly string[]): Promise<string> => {
     const command = [...namespace.prefix.slice(1), 'curl', '-sk', '--noproxy', '*', ...words];
     return (await tryRun('nsenter', ...command)).stdout;

@@ -82,7 +82,7 @@ test('requests and responses larger than the flow-control windows arrive intact'
   }
 });
 
-test('a call that fails ends without a message', async () => {
+test('a call that fails ends without delivering a message', async () => {
   using to = await connected((stream, headers) => {
     if (headers.includes('/reset')) stream.close(8);
     else stream.respond({ ':status': 200, 'grpc-status': '10' }, { endStream: true });

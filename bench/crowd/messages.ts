@@ -2,6 +2,8 @@
 import type { Credentials } from '../../src/main/cluster/rpc/listener.ts';
 
 /**
+ * How a simulated worker reports task statuses:
+ *
  * - `batched`: as a Skein worker, through its reporter.
  * - `engine`: as a Docker Engine, with a call for each status. A task's newer status replaces an unsent one.
  * - `each`: all five states of a start, with a call for each. That is the most that a Docker Engine sends.
@@ -48,7 +50,10 @@ export type Holdings = {
   readonly known: readonly string[] | undefined;
 };
 
-/** How a worker reconnects. A Docker Engine has the same backoff as Skein's agent, but no reconnect window. */
+/**
+ * How a worker reconnects: like Skein's agent, like a Docker Engine (the same backoff, but no
+ * reconnect window), or not at all.
+ */
 export type ReturnMode = 'skein' | 'engine' | false;
 
 /** How a worker joins the cluster: with a join token, or with credentials that are given to it. */

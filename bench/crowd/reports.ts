@@ -24,7 +24,7 @@ const CRASHED: Outcome = { kind: 'fatal', text: 'task: non-zero exit (1)', exitC
 export type HeldTask = {
   readonly id: string;
   readonly service: ServiceFacts;
-  /** The encoded task, if it has addresses to check. */
+  /** The encoded task, kept only if it has network addresses that the benchmark checks. */
   readonly bytes: Uint8Array | undefined;
   status: TaskStatus;
   /** The last state that the manager has acknowledged. */

@@ -22,7 +22,10 @@ export type Tool = {
 export const whyNoSides = (): string | undefined =>
   whyNoLaptop() ?? whyNoLatency() ?? whyNoDockerPlugins();
 
-/** Compose refuses `--build` with conda-forge's buildx, which reports no version. */
+/**
+ * The image is built separately, because Compose refuses `--build` with conda-forge's buildx, which
+ * reports no version.
+ */
 const COMPOSE_UP = `docker build -t ${COMPOSE_IMAGE} .; docker compose up --no-build --wait`;
 
 export class Side {

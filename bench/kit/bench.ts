@@ -78,7 +78,7 @@ export type Session = {
   readonly size: Size;
   /** What followed the benchmark's name on the command line. */
   readonly args: readonly string[];
-  /** One of three values, by the size of the run. */
+  /** Returns the value for this run's size. */
   readonly pick: <T>(bySize: { readonly tiny: T; readonly short: T; readonly full: T }) => T;
   /** Runs each side once per round, and records its operations per second. */
   readonly compare: (comparison: Comparison, sides: readonly Side[]) => Promise<void>;
@@ -94,9 +94,12 @@ export type Bench = {
   readonly usage?: string;
   /** Additional environment variables for the benchmark's process. */
   readonly environment?: Readonly<Record<string, string>>;
-  /** Too long for a run of all benchmarks: it runs only when it is named. */
+  /** Whether the benchmark runs only when it is named, because it is too long for a run of all. */
   readonly onRequest?: boolean;
-  /** It prints a table of its results, so the single figures are printed only with `--verbose`. */
+  /**
+   * Whether the benchmark prints its own table, so that single figures are printed only with
+   * `--verbose`.
+   */
   readonly hasTable?: boolean;
   readonly run: (session: Session) => Promise<void>;
 };

@@ -69,7 +69,7 @@ export async function measureLimited(
   } finally {
     await node.kill();
     await until('the cgroup is empty', 60_000, () => {
-      // The traffic process outlives the daemon.
+      // Kill what is left, because the traffic process outlives the daemon.
       for (const pid of members().match(/\d+/g) ?? []) process.kill(Number(pid), 'SIGKILL');
       return members() === '';
     });

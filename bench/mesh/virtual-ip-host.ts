@@ -92,7 +92,8 @@ async function serve(services: number) {
   const table = new MachineTable();
   const virtualIps = new VirtualIps(table, {
     nftables: new Nftables(),
-    // The containers' namespaces are not mounted, so their sockets cannot be read. No task ends in this benchmark.
+    // Skip resetting sockets: the containers' namespaces are not mounted, and no task ends in this
+    // benchmark.
     kernel: { ...kernel, resetSockets: () => Promise.resolve() },
     warn: (text, { problem }) => assert.fail(`${text}: ${problem}`),
   });

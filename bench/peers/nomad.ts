@@ -130,7 +130,7 @@ export async function startNomad(host: Host, program: string, undo: Undo): Promi
   closeSync(log);
   const { pid } = agent;
   assert(pid !== undefined, 'cannot start nomad');
-  // Each task has two helper processes, which outlive the agent.
+  // Kill the helper processes too: each task has two, which outlive the agent.
   undo.add("end Nomad's processes", () => {
     agent.kill('SIGKILL');
     killMarked(`TMPDIR=${directory}`);

@@ -55,7 +55,7 @@ test("Skein's time is divided by a peer's time of the same round", () => {
   assert.deepEqual(bySide(timeFigures('any', 'ms', mapOf({ swarm: [7] }))), { swarm: [7] });
 });
 
-test("usage is split into a subject's processes, its dockerd, and what both add to a plain dockerd", () => {
+test("resource use is reported for a subject's processes, for its dockerd, and as the excess over a plain dockerd", () => {
   const rounds = mapOf({
     skein: [{ own: 100, dockerd: 45 }],
     swarm: [{ own: undefined, dockerd: 70 }],
@@ -91,7 +91,7 @@ test('a process is counted with all its descendants', () => {
   assert.deepEqual(withDescendants(7, processes), [7, 8, 9]);
 });
 
-test('memory is the PSS and the anonymous pages, and CPU time includes new threads', () => {
+test('memory is read as PSS and anonymous pages, and CPU time includes threads that started meanwhile', () => {
   const rollup =
     'Rss:  4096 kB\nPss:  2048 kB\nPss_Anon:  512 kB\nAnonymous:  1024 kB\nSwapPss:  0 kB\n';
   assert.deepEqual(parseMemory(rollup), { pss: 2, private: 1 });

@@ -95,7 +95,7 @@ const orchestrators = (setting: Setting): Setting => ({
 
 async function rollingUpdate(subject: Subject): Promise<number> {
   const { service, containers } = await start(subject, UPDATE.replicas);
-  // Swarm and Nomad report task states in batches. Until then, the service does not count as running.
+  // Wait until the service counts as running, since Swarm and Nomad report task states in batches.
   await sleep(750);
   const wallMs = await subject.host.timeStarts(service.replicas, () => subject.update?.(service));
   const after = await subject.host.expectRunning(service.replicas);

@@ -53,7 +53,7 @@ export class Clients {
     return { commits, raw };
   }
 
-  /** Writes the next number; resolves when it is committed. */
+  /** Writes a client's next sequence number to its object, and resolves when that is committed. */
   async #write(index: number): Promise<void> {
     const object = this.#objects[index];
     if (object === undefined) throw new RangeError(`there is no client ${index}`);

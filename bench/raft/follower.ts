@@ -14,7 +14,7 @@ export type ToFollower =
        */
       readonly watched: boolean;
     }
-  /** Asks for the contents, once this index is applied. */
+  /** Asks for a digest of the store, once the follower has applied this raft index. */
   | { readonly t: 'contents'; readonly index: number }
   | { readonly t: 'saves' }
   | { readonly t: 'strain' };

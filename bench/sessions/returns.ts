@@ -34,7 +34,7 @@ async function open(plan: Plan, cleanup: Cleanup): Promise<() => Promise<Round>>
   const { crowd } = cluster;
   const { workers } = plan;
   let manager: SkeinManager = first;
-  // Only an orderly stop writes profiles.
+  // Only a graceful stop writes the CPU profiles.
   cleanup.stack.defer(() => manager.stop(plan.profile === undefined ? 'SIGKILL' : 'SIGTERM'));
   const connections = workers * (plan.like === 'skein' ? 2 : 1);
   return async () => {

@@ -15,7 +15,7 @@ test('warm-up and spikes do not count as growth', () => {
   assert.deepEqual(judge(points, { tolerance: 1 }), verdict);
 });
 
-test('a leak is found below the sawtooth of garbage collection', () => {
+test('a leak is detected despite the sawtooth of garbage collection', () => {
   const points = hour((minute) => minute / 2 + 10 * (minute % 5));
   const { result, perHour } = judge(points, { tolerance: 4 });
   assert.deepEqual([result, perHour], ['GROWING', 30]);

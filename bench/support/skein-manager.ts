@@ -168,8 +168,8 @@ export class SkeinManager implements Subject {
   }
 
   async #managers(): Promise<ManagerStatus[]> {
-    // List only managers: reading a worker that the leader still awaits would make the leader write
-    // that node.
+    // List only managers: if a client reads a worker that has not reconnected to a new leader, that
+    // leader writes the node to the store, which would add to the measured work.
     const filters = { roles: [NodeRole.MANAGER] };
     const { nodes } = await this.#swarm.control.ListNodes({ filters });
     return nodes.flatMap(({ managerStatus }) => managerStatus ?? []);

@@ -14,7 +14,10 @@ export type ServiceShape = {
   readonly parallelism?: number | undefined;
   /** Whether a simulated task takes 0.3 to 3 s to start. Default: it starts at once. */
   readonly isSlow?: boolean;
-  /** Makes it a service of a Compose stack, on this network and with this published port, if any. */
+  /**
+   * Makes the service part of a Compose stack, on this network and with this published port, if
+   * any.
+   */
   readonly stack?: { readonly networkId: string; readonly port?: number } | undefined;
 };
 

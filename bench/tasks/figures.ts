@@ -97,7 +97,7 @@ const DETAILS: readonly Figure[] = [
   ['crowd peak', 'MiB', (m) => m.crowdPeakBytes / 2 ** 20],
 ];
 
-/** Tasks a second between the first and the last of their commits. */
+/** The rate in tasks per second, between the first task's commit and the last one's. */
 const rate = ({ count, firstMs, lastMs }: Spread): number =>
   (count * 1000) / Math.max(1, lastMs - firstMs);
 

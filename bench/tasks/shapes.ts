@@ -153,7 +153,9 @@ function rollOut(side: Side, { id, service }: Running): Promise<Measured> {
   });
 }
 
-/** `one` and `update` with the same service, which saves a creation and a removal. */
+/**
+ * Runs the workloads `one` and `update` on the same service, which saves a creation and a removal.
+ */
 const both: Shape = async (side, tasks) => {
   const service = newService(side, tasks);
   const expected = { running: tasks, isEven: true };

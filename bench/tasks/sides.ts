@@ -90,7 +90,7 @@ export async function skeinSide(
     profile,
     heartbeatMs: plan.shapes.includes('loss') ? LOSS_HEARTBEAT_MS : slowMs,
   });
-  // Only an orderly stop writes profiles.
+  // Only a graceful stop writes the CPU profiles.
   stack.defer(() => manager.stop(profile === undefined ? 'SIGKILL' : 'SIGTERM'));
   const followers: SkeinManager[] = [];
   while (followers.length < plan.managers - 1) {

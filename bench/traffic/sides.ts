@@ -1,4 +1,7 @@
-/** The sides of `traffic`. Each is nginx in a container, with a published port, a name and an HTTPS proxy. */
+/**
+ * Starts the setups that `traffic` compares. Each is nginx in a container, with a published port, a
+ * DNS name and an HTTPS proxy.
+ */
 import { spawn } from 'node:child_process';
 import { chmodSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

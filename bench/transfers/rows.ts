@@ -38,7 +38,10 @@ function assertSame(arrived: string, sent: string): void {
 
 type Script = (site: Site) => string;
 
-/** The script sends the laptop's file `data`, and prints the receiver's digest, unless `check` does. */
+/**
+ * Builds an upload row. `script` sends the laptop's file `data` and prints the digest of what
+ * arrived, or else `check` prints that in the task.
+ */
 const upload =
   (script: Script, check?: string): Row['run'] =>
   async ({ site, bytes, measure }) => {
@@ -47,7 +50,7 @@ const upload =
     assertSame(check === undefined ? output : await inTask(site.second, 'site_app', check), sent);
   };
 
-/** The script fetches the task's /tmp/data into the laptop's file `data`. */
+/** Builds a download row. `script` fetches the task's /tmp/data into the laptop's file `data`. */
 const download =
   (script: Script): Row['run'] =>
   async ({ site, bytes, measure }) => {

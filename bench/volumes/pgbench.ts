@@ -1,4 +1,7 @@
-/** The same Postgres on one node, in its pool and in Docker's directory: new, and after many snapshots. */
+/**
+ * Compares pgbench on a volume in the node's btrfs pool with one in Docker's directory on ext4:
+ * when new, and after many snapshots.
+ */
 import assert from 'node:assert/strict';
 import { statfsSync } from 'node:fs';
 import { join } from 'node:path';
@@ -31,7 +34,8 @@ const serviceOf = (side: Side): object => ({
 export async function measurePgbench(run: Run): Promise<Figure[]> {
   const { rounds, pgbench: size } = run.plan;
   run.note('pgbench: starting the node');
-  // The host has no disk of its own here, which would put a second loop device under the pool.
+  // The host gets no loop-mounted disk here, because that would put a second loop device under the
+  // pool.
   const site = await Site.start(run, { names: ['manager'], poolMib: 45 * size.scale + 4096 });
   const { manager: host, directory } = site.hosts;
   if (statfsSync(directory).type !== EXT4_MAGIC)

@@ -231,7 +231,8 @@ class Life {
 export async function measureVolume(run: Run, data: Data, side: Side): Promise<Figure[]> {
   const note = (text: string): void => run.note(`${data.name}, ${side}: ${text}`);
   note('starting the nodes');
-  // After the move, the old home needs room for a standby's two copies beside its old data.
+  // After the move, the volume's previous node needs space for a standby's two copies beside its
+  // old data.
   const poolMib = 4 * mibOf(data) + 4096;
   const site = await Site.start(run, {
     names: ['manager', 'worker'],

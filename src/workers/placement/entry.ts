@@ -10,7 +10,7 @@ import { Turns } from './turns.ts';
  */
 export async function run(start: ThreadStart): Promise<void> {
   nameThread('placement');
-  flushCompileCache(); // a killed thread would not write its cache
+  flushCompileCache(); // Write the compile cache now, because a killed thread would not.
   const turns = new Turns();
   await serveComputing<ToPlacement, FromPlacement>(start, {
     nowMs: () => Date.now(),

@@ -1,6 +1,7 @@
 /**
- * Feeds the lane's messages to the placement core, and sends its decisions back. Unlike SwarmKit's scheduler it needs
- * no debounce: a turn's cost is proportional to the changes, and the messages that arrive during it form the next batch.
+ * Feeds the main thread's messages to the scheduler, and sends its decisions back. Unlike
+ * SwarmKit's scheduler it needs no debounce: the cost of a scheduling pass (*turn*) is proportional
+ * to the changes, and the messages that arrive during one form the next batch.
  */
 import type { FromPlacement, ToPlacement } from '../../shared/lanes/placement.ts';
 import { Placer, type Outcome } from './core/placer.ts';
@@ -12,7 +13,7 @@ export class Turns {
   #wakeAtMs: number | undefined;
 
   /**
-   * Applies the messages, and decides if a batch is complete or a wake-up is due.
+   * Applies the messages, and runs a scheduling pass if a batch is complete or a wake-up is due.
    *
    * @returns when to be called again even without messages; undefined for never
    */

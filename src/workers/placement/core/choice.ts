@@ -1,7 +1,7 @@
 /**
- * The state of one search for nodes for a shape's tasks, shared by a pool's branches. It has the
- * service's task count on each node and the nodes tainted for the shape. It ranks nodes
- * (`order.ts`) and checks whether they can take another task.
+ * The state of one search for nodes for the tasks of a service, shared by all branches of the
+ * decision tree. It has the service's task count on each node, and which nodes are *tainted* by
+ * recent failures. It ranks nodes (`order.ts`) and checks whether they can take another task.
  */
 import { grownInt32, valueAt } from '../../../shared/kit/columns.ts';
 import type { CompiledProfile } from './compiled-profile.ts';
@@ -250,7 +250,10 @@ export class Choice {
     return !this.isAtLimit(node, profile) && hasLeft(this.nodes, node, profile);
   }
 
-  /** Whether the node has as many active and leaving tasks of the service as the profile allows. */
+  /**
+   * Whether the node has reached the service's max replicas per node, counting tasks that are being
+   * replaced.
+   */
   isAtLimit(node: number, { replicasMax }: CompiledProfile): boolean {
     if (replicasMax === Infinity) return false;
     return this.replicas(node) + this.#leaving.get(this.#service, node) >= replicasMax;

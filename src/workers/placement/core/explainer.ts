@@ -161,7 +161,8 @@ export class Explainer {
     const pool = this.#pools.get(profile);
     for (let node = 0; node < this.#nodes.size; node++) {
       const facts = this.#nodes.facts(node);
-      // Why other nodes would refuse a task does not matter if its data is not there.
+      // Count only the nodes that have the task's data: why the others would reject it does not
+      // matter.
       if (facts === undefined || !isHome(facts, profile)) continue;
       const failure = this.#search.failureOf(shape, node, pool);
       if (failure !== PASSES) counts[failure] = (counts[failure] ?? 0) + 1;
@@ -169,7 +170,10 @@ export class Explainer {
     return counts;
   }
 
-  /** Reports the current text for the shape's waiting tasks that lack it. */
+  /**
+   * Reports the current explanation for each of the shape's waiting tasks that does not have it
+   * yet.
+   */
   #report(shape: number, reported: Reported, batch: ExplanationBatch): void {
     const tasks = this.#tasks;
     for (let task = tasks.first(this.#shapes.queue(shape)); task >= 0; task = tasks.next(task)) {

@@ -7,7 +7,7 @@
 const WINDOW_MS = 5 * 60_000;
 /** A node with this many recent failures of a service version is tainted: it is chosen last. */
 const TAINT_FAILURES = 5;
-/** Failures remembered per shape and node: enough to compare tainted nodes. */
+/** How many failures are kept per service version and node: enough to compare failing nodes. */
 const KEPT_MAX = 100;
 
 /** A node, and its number of recent task failures. */

@@ -142,7 +142,7 @@ export const FILTERS = [
 /** The filter index that means no filter refuses. */
 export const PASSES = 255;
 
-/** The filter index for an unknown node: not ready. */
+/** The filter index that is reported for an unknown node: that of the `ready` filter. */
 export const UNKNOWN = 0;
 
 const OF_NODE = FILTERS.flatMap((row, at) => (row.asks === 'node' ? [{ at, ...row }] : []));

@@ -13,7 +13,10 @@ import type {
 export class GenericInventory {
   readonly #names = new Map<string, readonly string[]>();
   readonly #counts = new Map<string, number>();
-  /** Holders of each name, by kind. More than one only if the name was assigned elsewhere. */
+  /**
+   * For each kind and name, how many tasks hold it. More than one only if this scheduler did not
+   * make the assignment.
+   */
   readonly #heldNames = new Map<string, Map<string, number>>();
   readonly #heldCounts = new Map<string, number>();
 
@@ -27,7 +30,7 @@ export class GenericInventory {
     }
   }
 
-  /** How much of a kind is free. A kind that is offered as names is counted in names alone. */
+  /** How much of a kind is free. For a kind that has names, this is the number of free names. */
   free(kind: string): number {
     const names = this.#names.get(kind);
     if (names !== undefined) return this.#freeNames(kind, names).length;

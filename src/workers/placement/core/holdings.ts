@@ -1,4 +1,7 @@
-/** Updates all tables together when a task is placed, deactivated or released. */
+/**
+ * Keeps the node table, task table and tallies consistent when a task is placed, deactivated or
+ * released.
+ */
 import type { GenericClaim } from '../../../shared/lanes/placement.ts';
 import type { NodeTable } from './node-table.ts';
 import type { Shapes } from './shapes.ts';

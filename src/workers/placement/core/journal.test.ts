@@ -1,4 +1,4 @@
-/** The journal of changed nodes. */
+/** Tests the journal of changed nodes. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { fc } from '../../../../test/support/fast-check.ts';

@@ -38,7 +38,7 @@ export class Journal {
 
   /** Logs a change of the node. */
   touch(node: number): void {
-    // The node already has an unread entry.
+    // Skip the node if it has an entry that no reader has read yet.
     if ((this.#latest[node] ?? 0) > this.#readTo) return;
     this.#latest = grownFloat64(this.#latest, node);
     if (this.#length > Math.max(KEPT_MIN, KEPT_PER_NODE * this.#latest.length)) this.#trim();

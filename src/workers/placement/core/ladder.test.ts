@@ -8,7 +8,7 @@ const EVERY_ROOM = { low: -1, high: -1 };
 
 type Filed = { tasks: number; room: number };
 
-/** Node order: fewer tasks, more room, lower number. */
+/** Sorts nodes in the expected order: fewer tasks, then more free resources, then lower number. */
 function inOrder(filed: ReadonlyMap<number, Filed>): number[] {
   return [...filed]
     .toSorted(([a, x], [b, y]) => x.tasks - y.tasks || y.room - x.room || a - b)

@@ -14,12 +14,12 @@ import { highestRoom, type RoomMask, ROOMS } from './room.ts';
  */
 export type Cursor = { rung: number; room: number; from: number; set: NumberSet | undefined };
 
-/** A ladder, and the number of nodes in it. */
+/** A ladder (nodes sorted by load), and the number of nodes in it. */
 export type Filed = { readonly ladder: Ladder; filed: number };
 
 /** The pool's bookkeeping of which ladder holds each node, as a leaf uses it. */
 export type Filing = {
-  /** Whether the node is in a ladder. */
+  /** Whether the node may be chosen, which means that it is in a ladder. */
   readonly isEligible: (node: number) => boolean;
   /** Called when a node has too few free resources for the tasks of the search. */
   readonly refuse: (node: number, leaf: Filed) => void;

@@ -28,7 +28,7 @@ export class Leaf {
   /** The leaf's index in its pool. */
   readonly index: number;
   readonly ladder = new Ladder();
-  /** The number of nodes in the ladder, maintained by `Filing`. */
+  /** The number of nodes in this leaf's ladder. The pool maintains it. */
   filed = 0;
   count = 0;
   /** The sort keys of the node that `peek` last returned: `grade` first, then `rank`. */
@@ -159,7 +159,8 @@ export class Leaf {
       }
       this.#unseen--;
       if (choice.allows(node, profile)) return node;
-      // A node at one service's replica limit may have room for others.
+      // A node at this service's replica limit may still fit other services, so do not report it as
+      // full.
       if (choice.isAtLimit(node, profile)) continue;
       profile.wasted++;
       this.#filing.refuse(node, this);
@@ -283,7 +284,7 @@ export class Leaf {
  * One linked list of nodes per replica count, in insertion order. A node is on at most one list.
  */
 class NodeLists {
-  /** The first and last node of each list, plus one; 0 for none. */
+  /** Two words per list: its first and last node number, each plus one, so that 0 means none. */
   #ends = new Int32Array(16);
   /** An exclusive upper bound on the replica counts with a list. */
   #size = 0;

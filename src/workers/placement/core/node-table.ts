@@ -97,7 +97,7 @@ export class NodeTable {
   portsFree(node: number, hostPorts: readonly number[]): boolean {
     if (hostPorts.length === 0) return true;
     for (const neighbour of this.#onHostOf(node)) {
-      // An unavailable node may be a stale record of this same host.
+      // Ignore the ports of an unavailable node: it may be a stale record of this same host.
       if (neighbour !== node && this.#facts[neighbour]?.available !== true) continue;
       const used = this.#ports.get(neighbour);
       if (used !== undefined && hostPorts.some((port) => used.has(port))) return false;
@@ -202,7 +202,7 @@ export class NodeTable {
     this.#setHost(node, hostOf(before), hostOf(facts));
     const nanoCpus = (facts?.nanoCpus ?? 0) - (before?.nanoCpus ?? 0);
     const memoryBytes = (facts?.memoryBytes ?? 0) - (before?.memoryBytes ?? 0);
-    // Usually only the node's availability changes.
+    // Skip the update if the capacity is unchanged, as it usually is.
     if (nanoCpus !== 0 || memoryBytes !== 0) {
       this.#freeNanoCpus[node] = this.freeNanoCpus(node) + nanoCpus;
       this.#freeMemoryBytes[node] = this.freeMemoryBytes(node) + memoryBytes;

@@ -1,4 +1,4 @@
-/** The bitmap set against a plain sorted set. */
+/** Compares the bitmap set with a plain sorted set. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { fc } from '../../../../test/support/fast-check.ts';

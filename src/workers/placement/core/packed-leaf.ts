@@ -14,7 +14,7 @@ export class PackedLeaf {
   /** The leaf's index in its pool. */
   readonly index: number;
   readonly ladder = new Ladder();
-  /** The number of nodes in the ladder, maintained by `Filing`. */
+  /** The number of nodes in this leaf's ladder. The pool maintains it. */
   filed = 0;
   count = 0;
   /** The sort keys of the node that `peek` last returned: its failure penalty, then its rank. */
@@ -55,7 +55,8 @@ export class PackedLeaf {
         this.rank = packedRank(choice.nodes, node);
         return node;
       }
-      // A node at one service's replica limit may have room for others.
+      // A node at this service's replica limit may still fit other services, so do not report it as
+      // full.
       if (choice.isAtLimit(node, choice.profile)) continue;
       choice.profile.wasted++;
       this.#filing.refuse(node, this);

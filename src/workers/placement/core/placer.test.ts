@@ -286,7 +286,7 @@ test('[PL8] max replicas bounds the active tasks of the service on a node', () =
   assert.deepEqual(bench.decide(), [0], 'a task that is to end no longer counts');
 });
 
-test('[PL8] a leaving task counts against max replicas until it is told to stop', () => {
+test('[PL8] a task that is being replaced counts against max replicas until it is told to stop', () => {
   const bench = new Bench([nodeFacts()]);
   const shape = bench.shape({ replicasMax: 1 }, 7);
   const [old = -1] = bench.place(shape, 1);

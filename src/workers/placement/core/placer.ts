@@ -23,7 +23,7 @@ import { Tally } from './tally.ts';
 import { TASK, TaskTable } from './task-table.ts';
 import { WaitingList } from './waiting-list.ts';
 
-/** The queue of tasks with a preassigned node; the shapes' queues follow it. */
+/** The number of the queue for preassigned tasks. The shapes' queues have the numbers after it. */
 const CONFIRMING = 0;
 
 /** The maximum number of tasks placed in one scheduling pass (a *turn*). */
@@ -371,7 +371,7 @@ export class Placer {
   #exhaust(shape: number): void {
     const head = this.#nodes.journal.read();
     this.#shapes.setExhaustedAt(shape, head);
-    // Without a replica limit, this holds for every service with the profile.
+    // Without a replica limit, no node fits any other service with the same profile either.
     const profile = this.#shapes.profile(shape);
     if (profile.replicasMax === Infinity) profile.exhaustedAt = head;
   }
@@ -391,7 +391,10 @@ export class Placer {
     return placed + this.#placeFirst(shape, nowMs, limit - placed);
   }
 
-  /** Counts the queue's tasks from `first` up to the next one that avoids nodes. */
+  /**
+   * Counts the queued tasks from `first` up to the next one that must avoid its predecessors'
+   * nodes.
+   */
   #countUntilAvoiding(first: number, limit: number): number {
     let count = 0;
     for (let task = first; count < limit && !this.#avoided.has(task); count++)

@@ -27,7 +27,10 @@ type Kept = {
 export class Pools {
   readonly #nodes: NodeTable;
   readonly #byKey = new Map<string, Kept>();
-  /** The last pool of each profile, with and without its preferences. They save a lookup by the long key. */
+  /**
+   * Each profile's last pool, with and without its preferences. These save a look-up by the long
+   * cache key.
+   */
   readonly #trees = new WeakMap<CompiledProfile, Kept>();
   readonly #flats = new WeakMap<CompiledProfile, Kept>();
   #clock = 0;

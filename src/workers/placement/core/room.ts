@@ -8,7 +8,7 @@
 const CPU_UNIT_NANOS = 250_000_000;
 const MEMORY_UNIT_BYTES = 268_435_456;
 const STEP_MAX = 7;
-/** The last step begins at this many units. */
+/** The smallest amount, in units, that falls into the highest step. */
 const UNITS_MAX = 2 ** (STEP_MAX - 1);
 
 export const ROOMS = 64;

@@ -1,6 +1,7 @@
 /**
- * Finds the best node for each waiting task of a shape, one task at a time (PL12). SwarmKit fills each node up to the
- * level of the next and then continues round robin, which leaves three or more unbalanced nodes unbalanced.
+ * Finds the best node for each waiting task of a service, one task at a time (PL12). SwarmKit
+ * instead fills each node up to the task count of the next and then continues round robin, which
+ * cannot even out three or more unbalanced nodes.
  */
 import type { GenericClaim } from '../../../shared/lanes/placement.ts';
 import type { CompiledProfile } from './compiled-profile.ts';
@@ -173,7 +174,8 @@ export class Search {
     this.#end();
     const choice = this.#choice;
     const profile = this.#shapes.profile(shape);
-    // Keep this pool for the whole search, even if a narrow one becomes preferable.
+    // Keep this pool for the whole search, even if the profile qualifies for a narrow pool
+    // meanwhile.
     const pool = this.#pools.get(profile);
     choice.begin(this.#shapes.service(shape), profile, { eligible: pool.eligible, tasks });
     pool.root.begin(choice);

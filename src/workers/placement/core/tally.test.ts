@@ -1,4 +1,4 @@
-/** The hash table of task counts against nested maps. */
+/** Compares the tally of task counts with a plain map. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { fc } from '../../../../test/support/fast-check.ts';

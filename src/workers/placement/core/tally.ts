@@ -30,7 +30,7 @@ const WALKED_MAX = 8;
 export class Tally {
   #entries = new Int32Array(64 * ENTRY);
   #owners = new Int32Array(64 * OWNER);
-  /** The first entry of each service, plus one; 0 for none. */
+  /** For each service, the index of its first entry plus one, so that 0 means none. */
   #first = new Int32Array(64);
   /** The number of entries of each service. */
   #length = new Int32Array(64);

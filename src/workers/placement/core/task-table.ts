@@ -32,7 +32,7 @@ const NONE = -1;
 const ROW = 4;
 const SHAPE = 1;
 const NODE = 2;
-/** The explainer's ID of a waiting task's last explanation; 0 for none. */
+/** The offset of the version of a waiting task's last reported explanation; 0 for none. */
 const REPORTED = 3;
 /**
  * The offset of an active task's tally entry. It shares a word with `REPORTED`, since no task is

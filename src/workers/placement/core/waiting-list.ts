@@ -1,7 +1,7 @@
 /**
- * The shapes with waiting tasks, in arrival order. A turn takes shapes from the front and puts
- * back, in order, those that still wait. Dropping a shape leaves a tombstone, recognized by its
- * stale ticket.
+ * The shapes (service versions) with waiting tasks, in arrival order. A scheduling pass takes
+ * shapes from the front and puts back, in order, those that still wait. A dropped shape stays in
+ * the array, and is recognized by its outdated ticket (a serial number).
  */
 import { grownInt32, largest, type Int32List, valueAt } from '../../../shared/kit/columns.ts';
 

@@ -308,7 +308,7 @@ const hasLostReservation = ({ reservations }: Wave): boolean =>
 
 type Labelled = { readonly labels: Record<string, string>; readonly drafts: Draft[] };
 
-/** Groups the drafts that are still needed by the labels of their tasks. */
+/** Groups the drafts whose slots still need a task by that task's labels. */
 function byLabels({ labelsOf }: Fill, drafts: readonly Draft[]): Iterable<Labelled> {
   const groups = new Map<string, Labelled>();
   for (const draft of drafts) {

@@ -76,7 +76,7 @@ export class Services implements Controller {
   }
 
   onChanges(changes: readonly Change[], enqueue: Enqueue): void {
-    // A service's tasks arrive together, so one lookup covers them all.
+    // A service's new tasks arrive together, so look the service up only once for all of them.
     let knownId = '';
     for (const change of changes) {
       this.#slots.heldStops.onChange(change, enqueue);
@@ -155,7 +155,8 @@ export class Services implements Controller {
     if (hasEnded(row) && !hasEnded(old)) this.#enqueueSlot(row, enqueue, ranMsOf(row, old));
     const isStart = row.state === TaskState.RUNNING && !hasRun;
     if (isStart) this.#slots.ports.askSoon(row.serviceId, enqueue);
-    // A task preparing, starting or failing to be placed matters only to an update.
+    // That a task has prepared, started or found no node matters only while its service is being
+    // updated.
     const hasReason = old.state === TaskState.PENDING && row.err !== old.err;
     if (
       (isStart || hasReason || hasJustPrepared(row, old)) &&
@@ -323,7 +324,10 @@ const awaitsStartGate = (row: TaskRow, old: TaskRow): boolean =>
 const ranMsOf = (ended: TaskRow, before: TaskRow): number =>
   before.state === TaskState.RUNNING ? ended.statusAtMs - before.statusAtMs : 0;
 
-/** Whether a node change can move tasks or make room for those of global services. */
+/**
+ * Whether a node change can require replacing tasks, or starting or stopping those of global
+ * services.
+ */
 function concernsSlots(change: Extract<Change, { readonly kind: 'node' }>): boolean {
   if (change.action !== 'update') return true;
   const { old, object: node } = change;

@@ -210,7 +210,7 @@ test('[SVC18] a rollback completes even if its tasks fail too and are not restar
     for (let i = 0; i < 40; i += 1) {
       const fresh = w.wanted().filter((task) => task.state < TaskState.RUNNING);
       await w.endAll(fresh.map(({ id }) => id));
-      await w.run(); // The old tasks stop.
+      await w.run(); // Give the old tasks time to stop.
       await w.pass(250);
     }
     const { updateStatus } = w.store.view((v) => v.services.get(service.id)) ?? {};

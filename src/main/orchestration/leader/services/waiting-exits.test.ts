@@ -49,7 +49,7 @@ async function exitFor(
   }
 }
 
-test('[MNG84] an update waits for a task that exits until its broker listens', async () => {
+test('[MNG84] an update does not fail while its task keeps exiting because another service is still starting', async () => {
   const fleet = await waitingUpdate();
   assert.equal(fleet.service?.updateStatus?.state, UPDATING);
   await fleet.pass(20_000);

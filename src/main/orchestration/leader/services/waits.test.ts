@@ -64,7 +64,7 @@ test('[SVC20] tasks prepare, report the dependency that they wait for, and start
   assert.equal(fleet.created, 3, 'nothing was made twice');
 });
 
-test("[DOC123] a task that runs without having passed its image's check is not healthy", async () => {
+test('[DOC123] a running task that has not passed its image\'s health check does not satisfy a "healthy" dependency', async () => {
   const fleet = new Fleet();
   const report = async (err: string): Promise<void> => {
     await fleet.write((tx) => {

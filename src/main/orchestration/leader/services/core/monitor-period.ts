@@ -1,6 +1,6 @@
 /**
- * When a running task has passed the monitor period. Time without a failure counts only while the
- * leader receives the node's reports.
+ * Decides when a running task has passed the monitor period. Time without a failure counts only
+ * while the leader receives the node's reports.
  */
 import { isDead } from '../../../../../shared/model/states.ts';
 import { millisOf } from '../../../../../shared/model/time.ts';

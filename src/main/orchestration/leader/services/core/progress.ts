@@ -70,7 +70,10 @@ export class Progress {
     this.hasStarted ||= countsAsStarted(this.#service, row, node);
   }
 
-  /** A global job does not wait for a node that is drained, down or removed. A failure with limited retries still counts. */
+  /**
+   * Whether a global job ignores this task, because its node is drained, down or removed. A failure
+   * that has used up limited retries still counts.
+   */
   #isDropped(row: TaskRow, node: Node | undefined): boolean {
     const rules = this.#rules;
     if (!rules.isJob || !rules.isGlobal || isWanted(row)) return false;

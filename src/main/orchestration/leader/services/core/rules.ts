@@ -38,7 +38,10 @@ export type Rules = {
   readonly matches: (node: Node) => boolean;
   /** Whether a new task runs before the old one in its slot stops. */
   readonly startsFirst: boolean;
-  /** Whether new tasks write to data that other tasks can mount, and so prepare before they are allowed to start. */
+  /**
+   * Whether new tasks write to data that other tasks can mount. Such tasks are created as READY,
+   * and start only when the leader allows it.
+   */
   readonly writesData: boolean;
   /** The monitor period of new tasks. */
   readonly monitorMs: number;
@@ -79,7 +82,10 @@ export function configOf({ spec, updateStatus }: Service): UpdateConfig | undefi
   return updateConfigOf(spec, isRollback ? 'rollback' : 'update');
 }
 
-/** The monitor period of new tasks. A stored rollback config may have a negative one. */
+/**
+ * The monitor period of new tasks, at least 0, because a stored rollback config may have a negative
+ * one.
+ */
 export const monitorMsOf = (service: Service): number =>
   Math.max(0, durationMs(configOf(service)?.monitor, defaultMonitorMsOf(service.spec)));
 

@@ -36,7 +36,7 @@ export class SlotNumbers implements Iterable<number> {
       const page = this.#pages.get(number) ?? [];
       for (const [at, word] of page.entries()) {
         for (let left = word; left !== 0; left &= left - 1) {
-          // The lowest bit that is set.
+          // Yield the position of the lowest bit that is set.
           yield number * PAGE_SIZE + at * 32 + 31 - Math.clz32(left & -left);
         }
       }

@@ -55,8 +55,8 @@ export const lastReportMs = (row: TaskRow): number =>
   row.appliedAtMs === 0 ? row.statusAtMs : row.appliedAtMs;
 
 /**
- * Whether a node's tasks must run elsewhere: it is removed, drained, or down and not held. An
- * UNKNOWN node is not lost.
+ * Whether a node's tasks must run elsewhere: it is removed, drained, or down and no longer waited
+ * for by the leader. An UNKNOWN node is not lost.
  */
 export const isLost = (node: Node | undefined): boolean =>
   node === undefined || isGivenUp(node) || isDrained(node);
