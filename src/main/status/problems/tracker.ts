@@ -1,4 +1,53 @@
-/** Keeps the list of problems current, from its first use until the manager stops. */
+/**
+ * Problems and alerts. The tracker keeps the list of problems current, from its first use until the
+ * manager stops. Alerts (../alerts/) decide which of them a person is told about.
+ *
+ * A *problem* is something that is wrong now, such as a crashing service or a node that is down.
+ * Its *key* is its code and its object. Problems are not stored, and no code opens or closes one,
+ * because a missed event would then leave one open for ever. Instead each *source* (`sources.ts`)
+ * derives its problems from the store or from the nodes' reports, most of them twice a second, and
+ * a problem ends when it is no longer found. Every manager does this by itself, so it also has a
+ * list, marked as stale, while there is no leader. If a source fails, its previous problems stay,
+ * with a warning.
+ *
+ * One fault often causes many problems. A *symptom* is a problem whose *cause* is another one: a
+ * node that its object needs, or a service in its `depends_on`, is down. A stack has an *outage*
+ * while a service with a route or a published port, or one that it depends on, has no task that
+ * serves. Whether a service serves is its *condition*. That is also judged here, once, so that
+ * lists, the console, `doctor` and deploys agree.
+ *
+ * An *alert* is a webhook. Sending it each change of the list would report every restart, and every
+ * symptom separately. So the leader runs a `Planner` for each alert (../alerts/core/planner.ts),
+ * which takes each problem and outage through these states:
+ *
+ *   seen --lasts for the delay--> pending --delivered--> open --not listed--> absent
+ *   seen --not listed for a minute--> forgotten
+ *   absent --listed again--> open
+ *   absent --for the hold time--> resolved, and the recovery is sent
+ *
+ * - The *delay* is two minutes by default. Unless an alert has a longer one, an outage or an urgent
+ *   problem waits at most 30 s, and a loss not at all. An outage that only a deploy, drain or move
+ *   causes has the ordinary delay. What becomes due within a short window shares one message.
+ * - A symptom is named in its cause's message, and gets none of its own. When the cause ends, the
+ *   symptom's delay begins again.
+ * - An open problem is not sent again. An open outage is, if a further service or address goes
+ *   down.
+ * - The *hold time* is half the delay, and at most a minute. Each return within an hour of a
+ *   recovery quadruples it, up to 30 minutes, so a flapping problem stays open.
+ * - Absence is not always recovery. None is sent while a new leader's list may be incomplete, while
+ *   the problem's node is down, or while its stack has an outage.
+ * - A failed deploy whose command has reported the failure is not sent, unless the alert names that
+ *   code.
+ *
+ * The timers are in memory. The pending message and the open problems are stored: a message is
+ * stored before it is sent, and the next is composed only once its delivery is stored. A new leader
+ * therefore forgets no recovery, and repeats at most one message, with the same ID. A failed
+ * delivery is retried for a day, and is itself a problem.
+ *
+ * Without a leader nothing can be stored, so each manager that has had none for a minute sends
+ * `quorum` itself. A cluster that is down altogether sends nothing. For that case an alert can send
+ * heartbeats while no problem is open, and an outside monitor notices when they stop.
+ */
 import { byAlphabet } from '../../../shared/kit/alphabet.ts';
 import { deepEqual } from '../../../shared/kit/deep-equal.ts';
 import { outagesFirst } from '../../../shared/model/monitoring/problems.ts';

@@ -1,8 +1,44 @@
 /**
- * The allocator core. It tracks the store's objects and allocates their addresses and ports.
+ * The allocator: it gives networks their subnets and VXLAN IDs, services their virtual IPs (VIPs)
+ * and ingress ports, and tasks their addresses. A node gets an *attachment*, its own address on a
+ * network, on the ingress network and wherever one of its tasks is. Host-mode ports are left to
+ * placement. A task that is stored as NEW becomes PENDING once it has its addresses.
  *
- * Messages only record state and requests; a `turn` decides. Freed resources go first to existing
- * waiters, in arrival order, then to new requests. It is deterministic.
+ * No two objects may get the same address or port, and none may leak, even if the leader fails
+ * between a decision and its write. So there is no stored table of what is free. An allocation is
+ * stored only in the object that has it, its *holder*, and this class is a cache that a new thread
+ * rebuilds from all holders before it allocates anything. A result that was never committed is
+ * simply forgotten. Stored allocations are never changed: if two conflict, that is logged and both
+ * stay.
+ *
+ * The class runs in a thread, and has no clock or I/O. Messages from the main thread only record
+ * objects, requests and releases. A `turn` message then decides, and the main thread writes the
+ * results in that order (main/orchestration/leader/allocation/). The order matters, because an
+ * address may pass from one holder to the next within a turn.
+ *
+ *   request --all of it is free--> holder --its task ends, or it is removed--> released
+ *      |                             ^
+ *      '--> waiter --it is released--'
+ *
+ * A request is all or nothing. A task gets an address on each of its networks, or none. A changed
+ * service keeps its old VIPs and ports until it can have everything that it asks for, and its new
+ * tasks wait for that. A task that was told to stop keeps its addresses until it has ended.
+ *
+ * A request that cannot be met does not fail. It becomes a *waiter* in the queue of what it lacks,
+ * such as a full network or a port that another service owns. Its reason is reported once, and
+ * again when it changes. A released resource goes to its waiters in the same turn, before any new
+ * request: first to attachments, then to services, then to tasks, each in order of arrival.
+ *
+ * Addresses, VXLAN IDs, dynamic ports (30000 to 32767) and the subnets that are cut from the
+ * cluster's address pools are handed out in ascending order, wrapping at the end. Taking the lowest
+ * free number would be simpler, but would give a new task the address that other nodes may still
+ * know as the old one's. The position in each sequence is not stored, so a new leader continues
+ * above the highest number in use. As an exception, a service that is created again under its name
+ * gets its former VIP, if that is free and this thread remembers it.
+ *
+ * SwarmKit retries everything that has failed whenever something is released, or after five
+ * minutes, and only logs why a task waits. With a queue for each resource, a release wakes only the
+ * requests that can use it, and no timer is needed.
  */
 import assert from 'node:assert/strict';
 import type { FromAllocator, ToAllocator } from '../../../shared/lanes/allocation.ts';

@@ -1,7 +1,53 @@
 /**
- * The placement core. It applies the main thread's messages, and at each turn assigns waiting tasks
- * to nodes and explains why the rest cannot be placed. It is deterministic and has no clock or I/O.
- * SPEC.md has the rules.
+ * Placement, which SwarmKit calls the scheduler: it chooses a node for each task, or explains why
+ * there is none. It never moves a task that has a node.
+ *
+ * Testing every node for every task is too slow for a large service, and would block the leader's
+ * main thread, which also runs raft. So placement runs in a thread, on its own copy of the nodes
+ * and tasks, and keeps the nodes sorted between decisions. The main thread sends it each committed
+ * change. In a *turn*, one call of `Placer.turn`, it decides for the tasks that wait. It has no
+ * clock, I/O or randomness, so the same input gives the same decisions.
+ *
+ * A decision is only a proposal, because the copy may be behind the store. The placer reserves the
+ * node's resources at once, so that its next decisions allow for them. The main thread validates
+ * the proposal against the store and writes ASSIGNED, or refuses it, and the placer then undoes it.
+ * After a crash or an election, a new thread is sent everything again. Only its memory of recent
+ * failures is lost.
+ *
+ *   waiting or confirming --decided--> held --ended or deleted--> forgotten
+ *   held --refused--> waiting or confirming again
+ *
+ * A *waiting* task has no node. A *confirming* task has a preassigned node, as in a global service:
+ * it goes first, is only checked against that node, and waits if it does not fit. A *held* task is
+ * on its node. It keeps its reservations and host ports until it has ended, but counts as load only
+ * while it is *active*: meant to run, and not *leaving*. A leaving task is being replaced by
+ * another task of its slot.
+ *
+ * Filters (`filters.ts`) decide which nodes can take a task. They count reservations, and neither
+ * limits nor actual usage. Among those nodes, the service's preferences apply first. Then the best
+ * node has the fewest active tasks of the service, then the fewest of all services, then the most
+ * *room* (free CPU and memory, in 64 coarse steps), then the lowest number. A node on which this
+ * version of the service has failed five times in five minutes is *tainted*: it comes after the
+ * others, but is not excluded. `order.ts` has the whole order, also for services that pack their
+ * tasks.
+ *
+ * The search is fast because tasks share their work:
+ *
+ * - A *profile* is the filters and preferences of a task spec. A *shape* is one version of one
+ *   service. Its tasks are interchangeable, so one search places them all.
+ * - A *pool* caches the nodes that are eligible for a profile, as a tree. Each preference splits
+ *   them at a *fork*. A *leaf* has the nodes that are equal in all preferences, on a *ladder* that
+ *   keeps them ordered by load.
+ * - The *tally* counts each service's active tasks on each node. A *lone* task, whose service has
+ *   none placed, needs no search and takes the first node of the ladder.
+ * - The *journal* lists the nodes that have changed or gained room. A task that fits nowhere stays
+ *   PENDING, with the number of nodes that each filter rejected as its error. No timer retries it:
+ *   it is tried again when the journal has a new entry.
+ *
+ * SwarmKit instead delays each run to collect commits, and then filters all nodes again for each
+ * group of tasks. Here a turn costs about as much as the changes before it, so it needs no delay.
+ * The price is caches that can go stale, so tests compare the decisions with an oracle that
+ * examines every node for every task.
  */
 import assert from 'node:assert/strict';
 import type {

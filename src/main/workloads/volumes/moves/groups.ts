@@ -1,4 +1,51 @@
-/** Which volumes and tasks have to be on one node (VMOV14, VMOV42). */
+/**
+ * Which data stays together: the volumes and tasks that have to be on one node (VMOV14, VMOV42).
+ *
+ * A Compose file assumes one host. In a cluster, a local volume is on one node, its *home*, and the
+ * tasks that are *bound* to it can run only there. If each volume were placed, moved and copied by
+ * itself, a task's two volumes could end up on different nodes. A failover could also bring back a
+ * database from one instant and its uploaded files from another. Keeping every stack on one node
+ * would avoid that, but then no stack could use a second server. So Skein keeps together only what
+ * the file connects, in four kinds of group.
+ *
+ * A *data group* is a set of services, and decides where new data goes. A deploy connects two
+ * services if one writes to a volume or host directory that the other mounts, directly or through
+ * further services. Data that all of them only read connects nothing. Services are created one by
+ * one, so the deploy stores the group's name, constraints and reservations in each member's labels,
+ * and the first task can go to a node that suits them all (shared/model/data/data-groups.ts).
+ * Services that share a namespace or a tmpfs volume form a group that *needs one host*, even
+ * without data. Its members without data follow the others, and stay on a drained node for as long
+ * as the volumes do.
+ *
+ * A *task group* (`taskGroupOf`) is a set of volumes, and is the smallest unit that can move. It
+ * has the `follow` and `pinned` volumes that one task is bound to, those of every other task that
+ * is bound to one of them, and so on, including those of services that need one host with them. Its
+ * volumes move in one operation, and cannot be separated. Replicas that each have their own volume
+ * are in different task groups.
+ *
+ * A *copy group* (`groupOf`) is what is copied to a standby, moved and failed over together, so
+ * that its volumes return to one instant. Without a `copies` block for the stack, it is just the
+ * task group. With one, it joins the stack's task groups that are on the same node, even if they
+ * share no task, and new volumes under that block start on one node where they can. This is a
+ * preference, with three limits:
+ *
+ * - A task group stays separate if it has a pinned volume, its own copy settings, or a host path
+ *   that ties it to the node.
+ * - If no other node could run all the services, by their constraints, devices and reservations,
+ *   each task group stands alone. Otherwise none of them could leave.
+ * - Volumes that are already on different nodes are never moved to form such a group. `doctor
+ *   --production` prints the moves.
+ *
+ * A failover does not wait for an anonymous volume that has no copies (`failoverGroupOf`).
+ *
+ * A *capture group* is what a backup reads in one pause of the containers: at least the volumes of
+ * one task, if their backup settings agree (../backups/core/groups.ts).
+ *
+ * Only the data group is stored. The others are computed from the volumes' records and the services
+ * whenever they are needed, so they follow each deploy, and a new leader finds the same ones. Once
+ * a move or a failover has begun, its members are fixed: they are the records that have its
+ * operation's ID (`membersOf`).
+ */
 import { claimantOfSlot } from '../../../../shared/model/data/data.ts';
 import { volumeNameOf } from '../../../../shared/model/data/volume-names.ts';
 import { isSticky } from '../../../../shared/model/data/volumes.ts';
