@@ -104,7 +104,14 @@ export async function readWithVariables<T>(
 }
 
 /** The keys whose values a plan hides from a caller that may not read the variables. */
-const HIDDEN_KEYS: ReadonlySet<string> = new Set(['environment', 'secrets', 'configs']);
+const HIDDEN_KEYS: ReadonlySet<string> = new Set([
+  'environment',
+  'secrets',
+  'configs',
+  'command',
+  'entrypoint',
+  'healthcheck',
+]);
 
 /** A stand-in anywhere else would show as a change. @throws CommandError */
 export function requireComparable(

@@ -3,7 +3,7 @@ import type { Cluster } from '../../../shared/client/cluster.ts';
 import type { Finding } from '../../../shared/client/consequences/facts.ts';
 import { pathsIn, sentFileDetails } from '../../../shared/client/consequences/sent-files.ts';
 import {
-  cannotDeploy,
+  limitsOfCaller,
   notComparedWarning,
 } from '../../../shared/client/deploy/plan/hidden-values.ts';
 import type { Change, DesiredStack } from '../../../shared/client/deploy/steps.ts';
@@ -87,7 +87,11 @@ export async function planBinds<T extends DesiredStack & { readonly relativeBind
   const binds = new Binds(stored);
   for (const source of sources.filter(isReplaced)) await binds.decide(source, sources, isRemote);
   if (binds.refusals.length > 0) throw new CommandError(binds.refusals);
-  if (binds.payloads.size > 0 && !stored.archives.areKnown && (await cannotDeploy(cluster))) {
+  if (
+    binds.payloads.size > 0 &&
+    !stored.archives.areKnown &&
+    (await limitsOfCaller(cluster)).onlyReads
+  ) {
     const names = sources.filter(isReplaced).map(({ name }) => name);
     const warning = notComparedWarning('the contents of these sent files', names);
     binds.warnings.push(`${warning}. The plan may list them as changed or unchanged`);

@@ -1,26 +1,27 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { DIGEST_LABEL, digestOf } from '../../../shared/client/deploy/versions.ts';
+import { HIDDEN } from '../../../shared/client/redact.ts';
 import { Code } from '../../../shared/rpc/errors.ts';
 import { noLeader } from '../../../shared/rpc/unavailable.ts';
 import { ListSecretsResponse } from '../../../shared/wire/gen/control.ts';
 import { MESSAGES } from '../../../shared/wire/gen/descriptor.ts';
 import { SERVICES } from '../../../shared/wire/gen/services.ts';
+import { ProblemList } from '../../../shared/wire/gen/problems.ts';
 import { ApiToken } from '../../../shared/wire/gen/tokens.ts';
 import type { LocalCall } from '../../cluster/rpc/local-calls.ts';
 import { open } from '../../cluster/store/testing/store-kit.ts';
 import { CALLS_PER_TOKEN_MAX, TokenGate, type TokenGateOptions } from './gate.ts';
-import { HIDDEN } from './redact.ts';
 import { newBearer, secretFor } from './stored.ts';
 import { CALL_POOLS } from '../../../shared/model/call-pools.ts';
 import { TokenPools } from './pools.ts';
 
 const resolved = (): Promise<void> => Promise.resolve();
 
-async function gateFor(role: string, options: Partial<TokenGateOptions>) {
+async function gateFor(role: string, options: Partial<TokenGateOptions>, allow: string[] = []) {
   const store = open().store;
   const bearer = newBearer();
-  const { secret, token } = secretFor(bearer, ApiToken.create({ name: 't', role }));
+  const { secret, token } = secretFor(bearer, ApiToken.create({ name: 't', role, allow }));
   await store.update((tx) => tx.secrets.create(secret));
   const gate = new TokenGate({
     store,
@@ -82,6 +83,21 @@ test("[TOK3] only an admin gets the hash of a secret's data", async () => {
     });
   }
   assert.deepEqual(seen, [{ team: 'shop' }, { team: 'shop' }, labels]);
+});
+
+test('[TOK35] the output of a check needs the permission logs', async () => {
+  const error = 'web.1: dockerexec: unhealthy container';
+  const reason = `${error}; last check: "password"`;
+  const next: TokenGateOptions['next'] = ({ write }) =>
+    write(ProblemList.encode(ProblemList.create({ problems: [{ reason }] })));
+  const seen: unknown[] = [];
+  for (const [role = '', ...allow] of [['viewer'], ['viewer', 'logs'], ['deployer'], ['admin']]) {
+    const { call } = await gateFor(role, { next }, allow);
+    await call(SERVICES.Problems.WatchProblems, async (bytes) => {
+      seen.push(ProblemList.decode(bytes).problems[0]?.reason);
+    });
+  }
+  assert.deepEqual(seen, [`${error} (details hidden)`, reason, reason, reason]);
 });
 
 test('[TOK5] a response that is ready after the removal is not sent', async () => {

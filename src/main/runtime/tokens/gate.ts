@@ -2,6 +2,13 @@
  * The one place where calls with an API token are authenticated and authorised. It is in front of the relay to the
  * leader, so it applies whichever version the leader runs.
  */
+import {
+  HIDDEN,
+  HIDDEN_FROM_DEPLOYERS,
+  redactorOf,
+  withoutOutputs,
+} from '../../../shared/client/redact.ts';
+import { quotesOutput } from '../../../shared/model/tasks/task-cause.ts';
 import { type Access, grants, isExpired } from '../../../shared/model/tokens.ts';
 import { Code, RpcError } from '../../../shared/rpc/errors.ts';
 import type { Method } from '../../../shared/rpc/service.ts';
@@ -13,7 +20,6 @@ import type { Store } from '../../cluster/store/transaction.ts';
 import { TokenPools } from './pools.ts';
 import { CLI_RULES } from './cli-rules.ts';
 import { DEPLOYER_RULES } from './deployer/rules.ts';
-import { HIDDEN, HIDDEN_FROM_DEPLOYERS, redactorOf } from './redact.ts';
 import { ALL_TOKEN_RULES, STACK_RULES, type StackRule, StackScope } from './stack-scope.ts';
 import { isBearer, tokenNamed, tokenOf } from './stored.ts';
 
@@ -208,16 +214,19 @@ export class TokenGate {
     const scope = new StackScope(token, this.#options.store);
     const hidden = token.role === 'deployer' ? HIDDEN_FROM_DEPLOYERS : HIDDEN;
     const redact = token.role === 'admin' ? undefined : redactorOf(method.response.name, hidden);
+    const hidesOutput = method.access === 'viewer' && !grants(token, 'logs');
     const request: Filter = (bytes) => {
       if (rule?.request === undefined) return bytes;
       const message = decode(method, toBuffer(bytes));
       return method.request.encode(rule.request(message, scope) ?? message);
     };
     const response: Filter = (bytes) => {
-      if (rule?.response === undefined && redact === undefined) return bytes;
+      const hasOutput = hidesOutput && quotesOutput(toBuffer(bytes).toString('latin1'));
+      if (rule?.response === undefined && redact === undefined && !hasOutput) return bytes;
       const message = method.response.decode(bytes);
       const scoped = rule?.response?.(message, scope) ?? message;
-      return method.response.encode(redact === undefined ? scoped : redact(scoped));
+      const shown = redact === undefined ? scoped : redact(scoped);
+      return method.response.encode(hasOutput ? withoutOutputs(shown) : shown);
     };
     return {
       token: token.name,

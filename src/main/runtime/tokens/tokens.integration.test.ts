@@ -29,6 +29,9 @@ const spec = (name: string, stack: string) => ({
     container: {
       image: 'busybox',
       env: [`PASSWORD=${PRIVATE}`],
+      command: ['start', PRIVATE],
+      args: [PRIVATE],
+      healthcheck: { test: ['CMD-SHELL', PRIVATE] },
       pullOptions: { registryAuth: PRIVATE },
       mounts: [
         {

@@ -96,6 +96,14 @@ test('[ALR1] problems that last are sent together and once, and so are their rec
   assert.deepEqual(world.changes.slice(1), [['-a', '-b']]);
 });
 
+test("[TOK35] a message does not have a check's output", () => {
+  const world = new World();
+  world.add('a', { reason: 'dockerexec: unhealthy container; last check: "password"' });
+  world.run(60 * MINUTE);
+  const reasons = world.received.flatMap(({ firing }) => firing.map(({ reason }) => reason));
+  assert.deepEqual(reasons, ['dockerexec: unhealthy container (details hidden)']);
+});
+
 test('[ALR1] failing requests and crashes are sent within a minute, unless the alert has a longer delay', () => {
   const [usual, late] = [new World(), new World({ after: durationOf(5 * MINUTE) })];
   for (const world of [usual, late]) {

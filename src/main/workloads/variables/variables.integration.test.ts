@@ -165,9 +165,25 @@ test('stored variables', async (t) => {
     const input = new FakeTerminal({ input: SECRET });
     await project.run('env:set', ['--stack', 'shop', 'ADDED'], input);
     assert.match((await diff(FILE)).stdout, /env: add ADDED$/m);
-    for (const key of ['command: [run, $KEY]', 'ports: ["${KEY}:80"]']) {
+    const withKeys = (keys: string): string =>
+      FILE.replace('image: app', `image: app\n    ${keys}`);
+    const commands = withKeys(`command: [run, $KEY]
+    entrypoint: start $KEY
+    healthcheck: { test: check $KEY }
+    logging: { driver: splunk, options: { splunk-token: private } }
+    x-skein: { routes: [{ host: shop.localhost, tls: "off", headers: { X-Key: "a, b" } }] }`);
+    assert.match((await diff(commands)).stdout, /command: added/);
+    await project.deploy(commands, '--detach');
+    assert.match((await diff(commands)).stdout, /nothing to change/);
+    const edited = await diff(commands.replace('command: [run, $KEY]', 'user: ana'));
+    assert.deepEqual(edited.stdout.match(/(?<=^ +)[\w.]+: .*/gm), [
+      'command: removed',
+      'user: nothing -> ana',
+    ]);
+    await project.deploy(FILE, '--detach', '--yes');
+    for (const key of ['user: $KEY', 'ports: ["${KEY}:80"]']) {
       await assert.rejects(
-        diff(FILE.replace('image: app', `image: app\n    ${key}`)),
+        diff(withKeys(key)),
         /need the value of .*KEY.*, which this token may not read/,
       );
     }

@@ -9,6 +9,7 @@ import {
   type AccessCall,
   type AccessOutput,
 } from '../../model/tasks/task-access.ts';
+import { CAUSE_WORDS } from '../../model/tasks/task-cause.ts';
 import { AccessStart, type TerminalSize } from '../../wire/gen/access.ts';
 import { feed } from '../tasks/access-streams.ts';
 import { call, callOptional, EngineError, ignoring } from './calls.ts';
@@ -105,7 +106,7 @@ export async function failureOfCommand(
     output = (output + text).slice(-OUTPUT_CHARS_MAX);
     if (frame.exited !== true || frame.exitCode === 0) continue;
     const last = output.trim().split('\n').at(-1);
-    return `${command[0]} exited with code ${frame.exitCode}${last ? `: ${last}` : ''}`;
+    return `it${CAUSE_WORDS.commandExit}${frame.exitCode}${last ? `: ${last}` : ''}`;
   }
   return undefined;
 }

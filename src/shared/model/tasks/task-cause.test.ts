@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { awaitsService, missingVolumeOf, taskCause } from './task-cause.ts';
+import { awaitsService, missingVolumeOf, taskCause, withoutOutput } from './task-cause.ts';
 
 // Written out on purpose: released versions and Docker Engines have stored and sent these texts.
 test('the errors of every version keep their causes', () => {
@@ -36,4 +36,20 @@ test('the errors of every version keep their causes', () => {
     ['db', 'cache', 'ache'].filter((name) => awaitsService(waits, name)),
     ['db', 'cache'],
   );
+});
+
+test('[TOK35] the errors of every version lose their output, and keep their causes', () => {
+  for (const [kept, output] of [
+    ['dockerexec: unhealthy container', '; last check: "a "quoted" passw…'],
+    ['waiting for the health check to pass within 5m', '; last check: "password"'],
+    ['waits for db to be healthy, but it failed: process: unhealthy', ': exit 1: line\npassword'],
+    ['the before command failed: pg_dump exited with code 1', ': password'],
+    ['starting container failed: exec', ': "redis-server password": executable file not found'],
+  ] as const) {
+    const err = withoutOutput(kept + output);
+    assert.equal(err, `${kept} (details hidden)`);
+    assert.equal(taskCause({ err }), taskCause({ err: kept + output }));
+  }
+  for (const text of ['task: non-zero exit (1)', 'restic exited with code 1; it affects a: b'])
+    assert.equal(withoutOutput(text), text);
 });

@@ -1,4 +1,5 @@
 /** The entries of a message, in a bounded size. */
+import { withoutOutput } from '../../../../shared/model/tasks/task-cause.ts';
 import { AlertItem } from '../../../../shared/wire/gen/alerts.ts';
 import type { OutageAddress, Problem } from '../../../../shared/wire/gen/problems.ts';
 import { namedBy, type Timed } from './failures.ts';
@@ -53,9 +54,9 @@ export function detailsOf(
   const names = symptoms.map(({ code, kind, name }) => `${kind} ${name} (${code})`).toSorted();
   const affected = names.length === 0 ? '' : `; it affects ${names.join(', ')}`;
   return {
-    reason: clip(problem.reason, 500) + clip(affected, 300),
+    reason: clip(withoutOutput(problem.reason), 500) + clip(affected, 300),
     command: clip(problem.command, 300),
-    next: 'next' in problem ? clip(problem.next, 500) : '',
+    next: 'next' in problem ? clip(withoutOutput(problem.next), 500) : '',
   };
 }
 

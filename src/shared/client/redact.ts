@@ -2,10 +2,13 @@
  * Removes what only admins may read from a response. The rules are per message type and are applied wherever the
  * schema nests that type, so a new call that returns a service or a task needs no rule of its own.
  */
-import { DIGEST_LABEL } from '../../../shared/client/deploy/versions.ts';
-import { groupKey } from '../../../shared/spec/message-json.ts';
-import { type FieldRow, MESSAGES } from '../../../shared/wire/gen/descriptor.ts';
-import { EMPTY_BYTES } from '../../../shared/wire/runtime.ts';
+import { DIGEST_LABEL } from './deploy/versions.ts';
+import { ROUTE_LABEL_PREFIX } from '../model/routes/http-routes.ts';
+import { withoutPrivateValues } from '../model/routes/route-options.ts';
+import { withoutOutput } from '../model/tasks/task-cause.ts';
+import { groupKey } from '../spec/message-json.ts';
+import { type FieldRow, MESSAGES } from '../wire/gen/descriptor.ts';
+import { type Codec, EMPTY_BYTES } from '../wire/runtime.ts';
 
 type Message = Readonly<Record<string, unknown>>;
 type Redact = (value: unknown) => unknown;
@@ -24,6 +27,18 @@ const noItems: Redact = () => [];
 const keysOnly: Redact = (map) => mapValues(map, noText);
 const namesOnly: Redact = (env) =>
   Array.isArray(env) ? env.map((entry) => String(entry).split('=', 1)[0]) : env;
+/** A viewer still sees that a command is set. */
+const noWords: Redact = (words) =>
+  Array.isArray(words) && words.length > 0 ? ['(hidden)'] : words;
+const noCheck: Redact = (test) =>
+  Array.isArray(test) && test[0] === 'NONE' ? ['NONE'] : noWords(test);
+const withoutRouteValues: Redact = (labels) =>
+  Object.fromEntries(
+    Object.entries(labels ?? {}).map(([key, text]) => [
+      key,
+      key.startsWith(ROUTE_LABEL_PREFIX) ? withoutPrivateValues(String(text)) : text,
+    ]),
+  );
 /** The options of log, volume and secret drivers often contain credentials. */
 const withoutOptionValues: Redact = (driver) =>
   isMessage(driver) ? { ...driver, options: keysOnly(driver['options']) } : driver;
@@ -38,7 +53,13 @@ const withoutDigest: Redact = (annotations) => {
 type Hidden = Readonly<Record<string, Readonly<Record<string, Redact>>>>;
 
 export const HIDDEN: Hidden = {
-  ContainerSpec: { env: namesOnly, pullOptions: absent },
+  ContainerSpec: { env: namesOnly, command: noWords, args: noWords, pullOptions: absent },
+  HealthConfig: { test: noCheck },
+  'skein.v1.VolumeBackupSettings': { before: noWords, after: noWords, afterRestore: noWords },
+  'skein.v1.VolumeDrillSettings': { check: noWords },
+  Annotations: { labels: withoutRouteValues },
+  NetworkAttachment: { driverAttachmentOpts: keysOnly },
+  NetworkAttachmentConfig: { driverAttachmentOpts: keysOnly },
   GenericRuntimeSpec: { payload: absent },
   Task: { logDriver: withoutOptionValues },
   TaskSpec: { logDriver: withoutOptionValues },
@@ -115,3 +136,16 @@ export const redactorOf = (type: string, hidden = HIDDEN): Redact | undefined =>
     .getOrInsertComputed(type, () =>
       containsHidden(type, hidden) ? compile(type, hidden) : undefined,
     );
+
+/** A message as a viewer gets it. */
+export function redacted<T>({ name }: Codec<T>, message: T): T;
+export function redacted({ name }: Codec<unknown>, message: unknown): unknown {
+  return redactorOf(name)?.(message) ?? message;
+}
+
+/** Searches every text, because problems, events, releases and other tasks all quote a task's error. */
+export function withoutOutputs(value: unknown): unknown {
+  if (typeof value === 'string') return withoutOutput(value);
+  if (Array.isArray(value)) return value.map(withoutOutputs);
+  return value instanceof Uint8Array ? value : mapValues(value, withoutOutputs);
+}
