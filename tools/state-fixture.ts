@@ -172,7 +172,8 @@ services:
 /** A cluster that was restored stores that its earlier targets are read-only, or with `--resume-backups` its writer ID. */
 async function restoreItself(a: StoredHost, flags = ''): Promise<void> {
   await a.until('skein node ls | grep ready');
-  const oldId = await a.sh('skein cluster backup first.backup >&2; skein node ls -q');
+  await a.backUp('first.backup');
+  const oldId = await a.sh('skein node ls -q');
   assert.equal((await a.daemon.stop()).code, 0);
   await a.sh(
     `rm -r a/state; skein cluster restore first.backup --state-dir a/state ${flags}; rm first.backup`,
@@ -492,7 +493,7 @@ async function writeHost(undo: Undo, entry: string): Promise<Written> {
 
   const ownRoot = readFileSync(join(HOME, 'own.pem'), 'utf8');
   const recorded: Recorded = { rows: await a.rows(), writtenAtMs: Date.now(), token, ownRoot };
-  await a.sh(`skein cluster backup ${FILES.backup}`);
+  await a.backUp(FILES.backup);
   await a.sh('ls a/state/worker/disk.json vault/writers/*/*/claim');
   assertHasExpected(join(HOME, FILES.backup));
   assert.equal((await a.daemon.stop()).code, 0);

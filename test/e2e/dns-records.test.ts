@@ -130,7 +130,7 @@ test('managed records', { skip: knotMissing() }, async (t) => {
     },
   );
 
-  await skein(a, 'cluster:backup', file('backup'));
+  await skein(a, 'cluster:backup', '--unencrypted', file('backup'));
   const restored = await managers.alone('copy', async (stateDir) => {
     assert.match(
       (await a.skein(['cluster', 'restore', file('backup'), `--state-dir=${stateDir}`])).stdout,

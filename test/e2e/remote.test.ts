@@ -220,7 +220,7 @@ test('remote operation', { skip: whyNoSshHosts(), timeout: 900_000 }, async (t) 
       skein('service', 'logs', '--raw', 'shop_web'),
       skein('exec', 'shop_web', 'uname', '-n'),
       skein('cp', 'data', 'shop_web:/var/lib/www/data'),
-      skein('cluster', 'backup', 'cluster.backup'),
+      skein('cluster', 'backup', '--unencrypted', 'cluster.backup'),
     ]);
     assert.deepEqual([logs, exec.stdout], [{ stdout: 'started\n', stderr: '' }, 'two\n']);
     await laptop.sh('test -s cluster.backup');

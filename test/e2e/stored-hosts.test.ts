@@ -104,7 +104,7 @@ for (const name of RUNS_LONG ? oldestFirst : oldestFirst.slice(-1)) {
     const rows = await host.rows();
     assert.ok(Object.values(recorded.rows).every(({ length }) => length > 0));
     assert.partialDeepStrictEqual(rows, recorded.rows);
-    await host.sh('skein cluster backup now.backup');
+    await host.backUp('now.backup');
     const before = [...privateObjects(join(folder, FILES.backup))];
     const now = privateObjects(join(HOME, 'now.backup'));
     assert.deepEqual(

@@ -201,9 +201,15 @@ export class StoredHost {
     return until(line, WAIT_MS, async () => [await this.sh(line)]);
   }
 
+  /** Writes an unencrypted backup. Versions up to 0.7 have no flag for that. */
+  async backUp(file: string): Promise<void> {
+    const flag = '$(skein cluster backup --help | grep -om1 -e --unencrypted)';
+    await this.sh(`skein cluster backup --force ${flag} ${file}`);
+  }
+
   /** The volumes' records as they are stored now, and as `HOME/now.backup` then has them. */
   async volumes(): Promise<ReturnType<typeof storedVolumes>> {
-    await this.sh('rm -f now.backup; skein cluster backup now.backup');
+    await this.backUp('now.backup');
     return storedVolumes(join(HOME, 'now.backup'));
   }
 

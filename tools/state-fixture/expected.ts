@@ -215,7 +215,7 @@ const EXPECTED = {
 /** Resolves with the first state of the cluster that passes the test. */
 export const untilStored = (host: StoredHost, what: string, test: Test): Promise<StoreSnapshot> =>
   until(`the cluster has stored ${what}`, WAIT_MS, async () => {
-    await host.sh('rm -f now.backup; skein cluster backup now.backup');
+    await host.backUp('now.backup');
     const stored = snapshotIn(join(HOME, 'now.backup'));
     return test(stored) && stored;
   });

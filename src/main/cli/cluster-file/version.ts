@@ -7,7 +7,7 @@ import type { Node } from '../../../shared/wire/gen/objects.ts';
 import { CommandError } from '../command-error.ts';
 import { isOlderNumber } from '../hosts/build.ts';
 import { Locator } from '../hosts/locate.ts';
-import { backUpState } from '../hosts/upgrade-backup.ts';
+import { backUpOnManagers } from '../hosts/upgrade-backup.ts';
 import { planUpgrade } from '../hosts/upgrade-plan.ts';
 import { Upgrade } from '../hosts/upgrade.ts';
 import { timeoutMsOf } from '../rollout/wait.ts';
@@ -53,10 +53,10 @@ export function versionItems(
       builds: new Builds(flags.package, (line) => err(`${line}\n`)),
       report,
     });
-    await backUpState(cluster, { out: err, err });
+    err(await backUpOnManagers(cluster, plan));
     const timeoutMs = timeoutMsOf(flags.timeout);
     await new Upgrade(cluster, plan, { timeoutMs, allowsDowngrade: false, report }).run();
   };
-  const detail = `${found} -> ${wanted}; saves the cluster state on this machine, then restarts Skein on one node at a time`;
+  const detail = `${found} -> ${wanted}; saves the cluster state on the managers, then restarts Skein on one node at a time`;
   return [{ kind: 'change', subject, detail, run }];
 }

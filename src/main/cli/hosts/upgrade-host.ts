@@ -1,5 +1,6 @@
 /** What `cluster upgrade` does on one host, over SSH. */
 import { shellQuote } from '../../../shared/kit/shell-quote.ts';
+import { CLUSTER_FILE } from '../../../shared/model/backups/backups.ts';
 import { TRAFFIC_ARGUMENT } from '../../network/traffic/locate.ts';
 import { CommandError } from '../command-error.ts';
 import { valuesOf } from '../setup/facts.ts';
@@ -8,6 +9,7 @@ import { NEEDRESTART_SCRIPT, ROLES, unitName } from '../setup/units.ts';
 import { type Build, buildOf } from './build.ts';
 import { ClaimedHost, type JobResult, valueOf } from './claim.ts';
 import {
+  ownNodeFlag,
   RUN_DIR,
   type Switch,
   SWITCH_UNIT,
@@ -89,6 +91,20 @@ export class UpgradeHost extends ClaimedHost {
     const output = await this.run('inspect the traffic process', FIND_OTHER_BUILDS);
     if (valueOf(output, 'other') === '') return undefined;
     return `the traffic process of another build still serves the ports of ${this.address.text}`;
+  }
+
+  /**
+   * Has this manager write a backup into a new directory. Without autolock a random passphrase is stored beside it,
+   * as the key of the raft log is.
+   * @param unlockKey empty without autolock
+   */
+  async backUp({ path }: Installation, directory: string, unlockKey: string): Promise<void> {
+    const passphrase = unlockKey
+      ? 'cat'
+      : 'head -c 32 /dev/urandom | base64 >passphrase; sync passphrase; cat passphrase';
+    const script = `umask 077; mkdir -p ${directory}; cd ${directory}
+${passphrase} | ${shellQuote(path)} cluster backup ${CLUSTER_FILE} --passphrase-file /dev/stdin ${ownNodeFlag(this.address)} || { rm -r ${directory}; exit 1; }`;
+    await this.run('back up the cluster', script, unlockKey);
   }
 
   /** Uploads the package and runs its binary once. The node is not affected. */

@@ -5,7 +5,7 @@ import { millisOf } from '../../../shared/model/time.ts';
 import type { BackupHeader } from '../../../shared/wire/gen/operations.ts';
 import { contentOf, writeBackup } from '../../cluster/backup/backup-file.ts';
 import { ClientCommand, inspectFlags } from '../../cli/base-commands/client-command.ts';
-import { CommandError } from '../../cli/command-error.ts';
+import { CommandError, ExitCode } from '../../cli/command-error.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { newPassphraseOf, passphraseFlag } from '../../cli/keys/passphrase.ts';
 import { sizeText } from '../../../shared/kit/size-text.ts';
@@ -18,8 +18,8 @@ export class ClusterBackupCommand extends ClientCommand {
   static override summary = 'Back up the cluster state to a file';
   static override description =
     'Works on any manager, and the cluster keeps running. The backup contains the root CA key ' +
-    'and all secrets, so anyone who can read it can control the cluster. Use ' +
-    '--passphrase-file to encrypt it.';
+    'and all secrets, so anyone who can read it can control the cluster. It needs ' +
+    '--passphrase-file, or else --unencrypted.';
 
   static override examples = [
     '<%= config.bin %> <%= command.id %> cluster.backup --passphrase-file /root/passphrase',
@@ -34,12 +34,22 @@ export class ClusterBackupCommand extends ClientCommand {
   static override flags = {
     ...inspectFlags,
     ...passphraseFlag,
+    unencrypted: Flags.boolean({
+      description: 'Write the root CA key and all secrets without encryption',
+      exclusive: ['passphrase-file'],
+    }),
     force: Flags.boolean({ description: 'Overwrite the backup file if it exists' }),
   };
 
   async run(): Promise<void> {
     const { args, flags } = await this.parse(ClusterBackupCommand);
     const passphrase = await newPassphraseOf(flags['passphrase-file']);
+    if (passphrase === undefined && !flags.unencrypted) {
+      throw new CommandError(
+        `cannot write ${args.file}: a backup has the root CA key and all secrets; encrypt it with --passphrase-file FILE, or add --unencrypted`,
+        ExitCode.USAGE,
+      );
+    }
     if (!flags.force && existsSync(args.file)) throw existsAlready(args.file);
     await withCluster(flags.socket, async ({ operations, images }) => {
       const { header, pieces } = await contentOf(operations.Backup({}));
@@ -67,7 +77,7 @@ export class ClusterBackupCommand extends ClientCommand {
       this.print(JSON.stringify({ ...written, clusterId, index, term, time: iso, led }));
       return;
     }
-    const { file, bytes, sealed: encrypted } = written;
+    const { file, bytes } = written;
     this.print(
       `Wrote ${file}: cluster ${clusterId} at index ${index}, ${sizeText(bytes, 'spaced')}.`,
     );
@@ -76,11 +86,6 @@ export class ClusterBackupCommand extends ClientCommand {
         'Warning: this manager has no leader, so the backup may lack the latest changes.\n',
       );
     }
-    if (encrypted) return;
-    this.terminal.err(
-      `Warning: ${file} is not encrypted and contains the root CA key and all secrets. ` +
-        'Restrict access to it, or encrypt it with --passphrase-file.\n',
-    );
   }
 }
 

@@ -48,13 +48,15 @@ describe('commands for the cluster and what it holds', () => {
     await fails('cluster:token', ['-q', 'worker'], /not permitted/);
   });
 
-  test('the cluster: a backup, sealed or with a warning, and never over another file', async () => {
+  test('[BAK130] the cluster: a backup is encrypted unless a flag says otherwise, and replaces no file', async () => {
     const file = join(directory, 'cluster.backup');
     const words = join(directory, 'passphrase');
-    const plain = await run('cluster:backup', [file]);
+    await fails('cluster:backup', [file], /--passphrase-file FILE, or add --unencrypted$/);
+    await fails('cluster:upgrade', ['--backup', file], /encrypt it with --passphrase-file FILE$/);
+    const plain = await run('cluster:backup', [file, '--unencrypted']);
     assert.match(plain.stdout, /^Wrote .*: cluster cluster1 at index 70, \d+ B\.\n$/);
-    assert.match(plain.stderr, /has no leader[^]*is not encrypted and contains the root CA key/);
-    await fails('cluster:backup', [file], /already exists; .* --force$/);
+    assert.match(plain.stderr, /has no leader/);
+    await fails('cluster:backup', [file, '--unencrypted'], /already exists; .* --force$/);
     await writeFile(words, '\n');
     await fails(
       'cluster:backup',

@@ -194,7 +194,7 @@ describe('rotation', () => {
     await assertRotated(place);
   });
 
-  test('[NODE8] the write that locks a manager also requests the rotation', async () => {
+  test('[NODE8] [UPG11] locking a manager requests the rotation, and deletes older backups', async () => {
     const place = await copyOf(bootstrapped);
     const { store } = openMemoryStore(realEnv);
     const unlockKeys = [{ subsystem: Role.MANAGER, key: new Uint8Array(32).fill(1) }];
@@ -203,10 +203,18 @@ describe('rotation', () => {
     await store.update((tx) => tx.clusters.create(Cluster.create({ id: 'c', unlockKeys })));
     // As after a crash, the rotation itself never begins.
     const rotateDataKey = mock.fn(() => Promise.resolve());
-    const lock = new Lock({ store, keys: place.keys, rotateDataKey, log: silentLog });
+    const removeBackups = mock.fn(async () => assert.ok(place.keys.isLockedWith(undefined)));
+    const lock = new Lock({
+      store,
+      keys: place.keys,
+      rotateDataKey,
+      removeBackups,
+      log: silentLog,
+    });
     lock.start();
     await until('it is locked', 30_000, () => rotateDataKey.mock.callCount() > 0);
     await lock.stop();
+    assert.equal(removeBackups.mock.callCount(), 1);
     assert.equal(dataKeysOf(await place.headers())?.needsRotation, true);
   });
 

@@ -20,6 +20,8 @@ export type LockOptions = {
   readonly keys: Pick<KeyFiles, 'load' | 'relock' | 'isLockedWith'>;
   /** Replaces the key of the log: what was on the disk in clear opens nothing any more. */
   readonly rotateDataKey: () => Promise<void>;
+  /** Deletes the backups of upgrades, which open without a new unlock key. */
+  readonly removeBackups: () => Promise<void>;
   readonly log: Log;
 };
 
@@ -67,13 +69,14 @@ export class Lock {
   }
 
   async #follow(): Promise<void> {
-    const { store, keys, rotateDataKey, log } = this.#options;
+    const { store, keys, rotateDataKey, removeBackups, log } = this.#options;
     const cluster = store.view((view) => [...view.clusters.all()].at(0));
     if (cluster === undefined) return;
     const wanted = unlockKeyOf(cluster);
     const version = cluster.meta.version.index;
     const known = Number((await keys.load())?.headers[VERSION] ?? 0);
     if (version <= known || keys.isLockedWith(wanted)) return;
+    if (wanted !== undefined) await removeBackups();
     // In one write: after a crash, a locked manager must not keep the key that was stored unencrypted.
     await keys.relock(wanted, { [VERSION]: String(version), ...(wanted && ROTATION_REQUEST) });
     log.info(

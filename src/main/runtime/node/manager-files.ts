@@ -41,6 +41,7 @@ import {
 } from './data-key.ts';
 import { readPeers } from './peers-file.ts';
 import { loadTaskKey } from './task-key.ts';
+import { UPGRADE_BACKUPS } from '../../../shared/model/backups/backups.ts';
 import { SSH_ADDRESS_FILE } from '../../../shared/model/tokens.ts';
 
 /** A manager's raft log is missing, and with it this manager's copy of the cluster state. */
@@ -193,7 +194,9 @@ export class ManagerFiles {
   /** Applies the cluster's autolock setting to the files. */
   lock(store: LockOptions['store'], rotation: DataKeyRotation, log: Log): Lock {
     const rotateDataKey = (): Promise<void> => rotation.rotate();
-    return new Lock({ store, keys: this.#keys, rotateDataKey, log });
+    const removeBackups = (): Promise<void> =>
+      rm(join(this.#stateDir, UPGRADE_BACKUPS), { recursive: true, force: true });
+    return new Lock({ store, keys: this.#keys, rotateDataKey, removeBackups, log });
   }
 
   /** Completes a wipe that a crash interrupted, and removes a manager's leftover files from a worker. */

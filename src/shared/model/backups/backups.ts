@@ -11,6 +11,9 @@ export const TARGET_ID_FILE = 'skein-target-id';
 
 /** The repository with the cluster's state. Its password is the target's passphrase. */
 export const CLUSTER_REPOSITORY = 'cluster';
+/** The backups of `skein cluster upgrade` in a manager's state directory. They are deleted with the raft log. */
+export const UPGRADE_BACKUPS = 'raft/before-upgrade';
+
 /** The file of `skein cluster backup` in each of that repository's snapshots. */
 export const CLUSTER_FILE = 'cluster.backup';
 
