@@ -7,6 +7,7 @@ import { Code, unless } from '../../../shared/rpc/errors.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import { NodeRole, NodeStatusState } from '../../../shared/wire/gen/types.ts';
 import type { VolumePool } from '../../../shared/wire/gen/volume_jobs.ts';
+import { publicJoinObstacle } from '../setup/peers.ts';
 import type { Role } from '../setup/units.ts';
 import { OWN_PREFIX } from '../../../shared/model/labels/table.ts';
 
@@ -19,6 +20,8 @@ export type ClusterState = {
   readonly silent: readonly MemberRow[];
   /** By node ID; only of connected nodes. */
   readonly pools: ReadonlyMap<string, VolumePool | undefined>;
+  /** Why no server may join at a public address. */
+  readonly whyNoPublicJoin?: string | undefined;
 };
 
 export async function silentManagers({ operations }: Cluster): Promise<readonly MemberRow[]> {
@@ -45,7 +48,8 @@ export async function readState(
   const silent = await silentManagers(cluster);
   const listed = await unless(Code.UNIMPLEMENTED, volumes.ListPools({}));
   const pools = new Map(listed?.pools.map(({ nodeId, pool }) => [nodeId, pool]));
-  return { nodes: nodesInOrder(nodes), silent, pools };
+  const whyNoPublicJoin = await publicJoinObstacle(control);
+  return { nodes: nodesInOrder(nodes), silent, pools, whyNoPublicJoin };
 }
 
 export const roleOf = ({ spec }: Node): Role =>

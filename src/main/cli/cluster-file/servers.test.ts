@@ -30,6 +30,8 @@ function planFor(
     isOneSilent = false,
     labels = {},
     dialled = '192.0.2.1',
+    whyNoPublicJoin = '',
+    planned = '',
   } = {},
 ) {
   const text = `name: prod\n${top}\nservers:\n  ssh://a: { ${a} }\n  ssh://b: { ${b} }\n`;
@@ -57,10 +59,13 @@ function planFor(
       ? [{ ...member, answers: false, leads: false, report: undefined, lag: undefined }]
       : [],
     pools: new Map([['n1', VolumePool.create({ kind: 'file', sizeBytes: 2 ** 30 })]]),
+    whyNoPublicJoin: whyNoPublicJoin || undefined,
   };
+  const installer = new Installer(file, FLAGS, assert.fail);
+  if (planned !== '') installer.addressOf = () => ({ ip: planned, note: undefined });
   const items = [
     ...versionItems(file.skein, survey, state, FLAGS),
-    ...serverItems(survey, state, new Installer(file, FLAGS, assert.fail)),
+    ...serverItems(survey, state, installer),
   ];
   return { changes: changesText(items), left: leftoversText(items, 'prod') };
 }
@@ -85,6 +90,14 @@ test('[CFL6] while a manager is down, a worker joins and a manager does not', ()
     changes: 'add        server ssh://b: worker, install Skein, public address none\n',
     left: '',
   });
+});
+
+test('[CTL140] a public server is left unchanged while a network is plain, and a private one joins', () => {
+  const at = (planned: string) =>
+    planFor(SAME, 'role: worker, pool: { size: 1G }', { whyNoPublicJoin: 'plain', planned });
+  assert.equal(at('203.0.113.2').changes, '');
+  assert.match(at('203.0.113.2').left, /ssh:\/\/b: cannot join: plain/);
+  assert.match(at('10.0.0.2').changes, /^add +server ssh:\/\/b/);
 });
 
 test('a removed node is not told to leave if its certificate has expired', async () => {

@@ -1,6 +1,7 @@
 /** Plans what each server of the file needs: to join, a role, an address, labels and a pool. */
 import { skeinCommand } from '../../../shared/client/diagnosis/diagnosis.ts';
 import { askForRole, untilRole } from '../../../shared/client/nodes/roles.ts';
+import { isPublicIpv4 } from '../../../shared/model/networks/network-encryption.ts';
 import { DETECTED_ADDRESS_LABEL } from '../../../shared/model/networks/public-addresses.ts';
 import { advertisedAddress, meshAddress } from '../../../shared/model/nodes/engines.ts';
 import { retryingConflicts } from '../../../shared/rpc/errors.ts';
@@ -196,7 +197,12 @@ export function serverItems(
       const node = nodeOf(server);
       return node === undefined ? [] : plan(server, node);
     });
-  const joining = blank.filter(({ role }) => role === 'worker' || state.silent.length === 0);
+  const { refused = [], allowed = [] } = Object.groupBy(blank, (server) =>
+    state.whyNoPublicJoin !== undefined && isPublicIpv4(installer.addressOf(server)?.ip)
+      ? 'refused'
+      : 'allowed',
+  );
+  const joining = allowed.filter(({ role }) => role === 'worker' || state.silent.length === 0);
   const join = (server: Reachable): Change => ({
     kind: 'add',
     subject: subjectOf(server),
@@ -206,7 +212,7 @@ export function serverItems(
       await installer.join(socket, server, server.role);
     },
   });
-  const { manager = [], worker = [] } = Object.groupBy(blank, ({ role }) => role);
+  const { manager = [], worker = [] } = Object.groupBy(allowed, ({ role }) => role);
   return [
     ...unreachable.map((server) =>
       leftover(
@@ -230,6 +236,7 @@ export function serverItems(
       ),
     ...eachNode((server, node) => setupItems(server, node, installer)),
     ...eachNode((server, node) => roleItems(server, node, state, installer)),
+    ...refused.map((server) => leftover(server, `cannot join: ${state.whyNoPublicJoin}`)),
     ...manager.map((server) => asManager(server, state, join(server))),
     ...worker.map(join),
     ...joining.flatMap((server): readonly Item[] => {

@@ -2,6 +2,7 @@
 import type { Cluster, Control } from '../../../shared/client/cluster.ts';
 import { theCluster } from '../../../shared/client/lookup.ts';
 import { hostPort } from '../../../shared/kit/host-port.ts';
+import { isPublicIpv4 } from '../../../shared/model/networks/network-encryption.ts';
 import { advertisedAddress } from '../../../shared/model/nodes/engines.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import { NodeRole } from '../../../shared/wire/gen/types.ts';
@@ -22,7 +23,7 @@ import {
 } from './node-addresses.ts';
 import { MANAGER_PORT } from './obstacles.ts';
 import { closedLines, type PortResult } from './paths.ts';
-import { findPeers, type Logins, type Peer } from './peers.ts';
+import { findPeers, type Logins, type Peer, publicJoinObstacle } from './peers.ts';
 import { type Endpoint, endpointOf } from './ports.ts';
 import { redirect, redirectWorkers } from './redirect.ts';
 import { mustRejoin, rejoin } from './rejoin.ts';
@@ -120,6 +121,8 @@ async function joinCluster(before: Joining): Promise<{ node: Node; peers: readon
     host,
     addressToward(host, leader.host, await sourceTo(host, leader.host)),
   );
+  const why = isPublicIpv4(choice?.ip) && (await publicJoinObstacle(control));
+  if (why) throw new CommandError(`cannot add ${setup.address.text}: ${why}`);
   await requireControlPorts(joining, choice?.ip);
   const address = hostPort(leader.host, leader.port);
   await setup.start(await setup.install(facts, upload), role, choice, { join: { address, token } });

@@ -5,7 +5,10 @@ import { hasClientCode } from '../../../shared/client/errors.ts';
 import { theCluster } from '../../../shared/client/lookup.ts';
 import { whyOf } from '../../../shared/kit/why.ts';
 import { advertisedAddress, tunnelAddress } from '../../../shared/model/nodes/engines.ts';
-import { encryptsNewNetworks } from '../../../shared/model/networks/network-encryption.ts';
+import {
+  encryptsNewNetworks,
+  whyNoPublicJoin,
+} from '../../../shared/model/networks/network-encryption.ts';
 import {
   DEFAULT_NETWORK_DRIVER,
   isEncrypted,
@@ -105,6 +108,15 @@ async function testDirection(paths: Paths, from: Peer, to: Peer): Promise<readon
   const results: PortResult[] = [];
   for (const test of portTests(from, to)) results.push(...(await test(paths)));
   return results;
+}
+
+/** What the leader would answer a server with a public address (CTL140). */
+export async function publicJoinObstacle(control: Control): Promise<string | undefined> {
+  const [cluster, { networks }] = await Promise.all([
+    theCluster(control),
+    control.ListNetworks({}),
+  ]);
+  return whyNoPublicJoin(cluster.spec, networks);
 }
 
 /** The tunnel port that neither an existing network nor a new one would use, if there is one. */

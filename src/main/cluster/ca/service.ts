@@ -4,6 +4,11 @@
  * `src/main/orchestration/leader/certificates`.
  */
 import type { Env } from '../../../shared/kit/env.ts';
+import {
+  isPublicIpv4,
+  whyNoPublicJoin,
+} from '../../../shared/model/networks/network-encryption.ts';
+import { hostOf } from '../../../shared/model/nodes/engines.ts';
 import type {
   IssueNodeCertificateRequest,
   IssueNodeCertificateResponse,
@@ -101,7 +106,7 @@ export class CertificateAuthority {
     this.#mustRun();
     const nodeId =
       caller.nodeId === ''
-        ? await this.#admit(request)
+        ? await this.#admit(request, hostOf(caller.remoteAddress))
         : await this.#renew(caller.nodeId, request.csr);
     return { nodeId, nodeMembership: NodeSpecMembership.ACCEPTED };
   }
@@ -118,7 +123,7 @@ export class CertificateAuthority {
     return nodeId;
   }
 
-  async #admit(request: IssueNodeCertificateRequest): Promise<string> {
+  async #admit(request: IssueNodeCertificateRequest, address: string): Promise<string> {
     const { store, env, log } = this.#options;
     const known = returningNode(request.csr, (id) => store.view((view) => view.nodes.get(id)));
     if (request.token === '' && known !== undefined && needsNoToken(known, env.nowMs())) {
@@ -137,7 +142,9 @@ export class CertificateAuthority {
     }
     for (let attempt = 1; ; attempt += 1) {
       try {
-        const id = await store.update((tx) => this.#create(tx, env.newId(), role, request));
+        const id = await store.update((tx) =>
+          this.#create(tx, env.newId(), role, request, address),
+        );
         log.info({ node: id, role }, 'a node is joining');
         return id;
       } catch (error) {
@@ -152,6 +159,7 @@ export class CertificateAuthority {
     id: string,
     role: NodeRole,
     { csr, availability }: IssueNodeCertificateRequest,
+    address: string,
   ): string {
     // A node repeats its request if the response was lost, as in an election.
     for (const node of tx.nodes.find('joining', 'true')) {
@@ -162,6 +170,9 @@ export class CertificateAuthority {
     }
     const cluster = tx.clusters.get(this.#options.clusterId);
     if (cluster === undefined) throw aborted('CA signer is still starting');
+    const why = isPublicIpv4(address) && whyNoPublicJoin(cluster.spec, tx.networks.all());
+    // A joining node does not retry after this code.
+    if (why) throw new RpcError(Code.PERMISSION_DENIED, `cannot add ${address}: ${why}`);
     tx.nodes.create(joiningNode(id, { role, csr, availability }, cluster));
     return id;
   }

@@ -9,6 +9,7 @@ type CaView = {
 
 export type CaTransaction = {
   readonly nodes: Pick<WritableTable<'node'>, 'get' | 'find' | 'create' | 'update'>;
+  readonly networks: Pick<ObjectTable<'network'>, 'all'>;
   readonly clusters: Pick<ObjectTable<'cluster'>, 'get'>;
 };
 

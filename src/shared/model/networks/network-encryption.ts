@@ -1,5 +1,5 @@
 /** Whether a new network is encrypted although its creator has not asked for it (CTL130). */
-import type { Node } from '../../wire/gen/objects.ts';
+import type { Network, Node } from '../../wire/gen/objects.ts';
 import type { ClusterSpec, NetworkSpec } from '../../wire/gen/specs.ts';
 import { contains, parseAddress, parseSubnet } from '../addresses.ts';
 import { ENCRYPT_NETWORKS_LABEL } from '../cluster-labels.ts';
@@ -61,4 +61,22 @@ export function encryptsNewNetworks(
 ): boolean {
   const mode = encryptionModeOf(cluster) ?? 'never';
   return mode === 'auto' ? Iterator.from(nodes).some(hasPublicTunnels) : mode !== 'never';
+}
+
+/** Why no server may join at a public address (CTL140); undefined if it may. Under `always`, older networks are plain too. */
+export function whyNoPublicJoin(
+  cluster: ClusterSpec | undefined,
+  networks: Iterable<Network>,
+): string | undefined {
+  const mode = encryptionModeOf(cluster) ?? 'never';
+  const names = [...networks].flatMap(({ spec }) =>
+    isPlainByOmission(spec) ? spec.annotations.name : [],
+  );
+  if (mode === 'never' || names.length === 0) return undefined;
+  const first =
+    mode === 'auto' ? 'Run "skein cluster update --encrypt-networks always", then give' : 'Give';
+  return (
+    `its address is public, and these networks are not encrypted: ${names.toSorted().join(', ')}. ` +
+    `${first} each network another "name" in its Compose file, and deploy with --prune (docs/networking/networks.md)`
+  );
 }
