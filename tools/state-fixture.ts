@@ -433,6 +433,7 @@ async function writeHost(undo: Undo, entry: string): Promise<Written> {
   const network = new LabNetwork(undo);
   const a = await StoredHost.start(undo, network, 'a', { flags: ['manager'], entry });
   await restoreItself(a, '--resume-backups');
+  await a.sh('skein token create restored --role viewer');
   await restoreItself(a);
   await addUnknownBackup(a);
   await addBuiltImage(a);

@@ -167,6 +167,8 @@ const EXPECTED = {
     internalSecrets(stored, 'backup-hold', BackupHold).some(
       ({ stopsHeartbeats }) => stopsHeartbeats,
     ),
+  'a hold of tokens': (stored) =>
+    internalSecrets(stored, 'backup-hold', BackupHold).some(({ tokenIds }) => tokenIds.length > 0),
   'a release that stays': (stored) =>
     internalSecrets(stored, 'release', StoredRelease).some(({ stays }) => stays),
   'a kept upgrade': (stored) =>

@@ -66,7 +66,7 @@ async function rebuildAndReturn({ step, cluster }: Scene, old: Host, rebuilt: Ho
   await start(rebuilt);
   await step.command(rebuilt, 'backup', 'restore', '--lost', '--yes');
   await step.command(rebuilt, 'node', 'rm', old.name);
-  await step.command(rebuilt, 'backup', 'resume');
+  await step.command(rebuilt, 'backup', 'resume', '--yes');
   await backUp(rebuilt);
 
   const files = (): string[] => globSync(`${vault}/**`).toSorted();

@@ -96,7 +96,7 @@ export class Apply {
     if (restore !== undefined) {
       this.#terminal.err(
         "Warning: the restored cluster runs the original's services and sends its alerts. " +
-          `It sends no heartbeats until you run "skein backup resume --context ${name}"\n`,
+          `It sends no heartbeats and accepts no restored token until you run "skein backup resume --context ${name}"\n`,
       );
     }
     if (this.#flags['dry-run']) return this.#terminal.out(changesText(items));

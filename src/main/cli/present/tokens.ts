@@ -15,11 +15,13 @@ export const tokenJson = (token: ApiToken): Readonly<Record<string, Json>> => ({
   sshKey: token.sshKey === '' ? null : token.sshKey,
   hosts: token.hosts,
   imagesFrom: token.imagesFrom,
+  held: token.isHeld,
   createdAt: token.createdAt === undefined ? null : timeText(token.createdAt),
   expiresAt: token.expiresAt === undefined ? null : timeText(token.expiresAt),
 });
 
 function expiryText(token: ApiToken, nowMs: number): string {
+  if (token.isHeld && !isExpired(token, nowMs)) return 'held until "skein backup resume"';
   if (token.expiresAt === undefined) return 'never';
   return isExpired(token, nowMs) ? 'expired' : `in ${daysText(millisOf(token.expiresAt) - nowMs)}`;
 }
@@ -33,7 +35,7 @@ export const tokenColumns = (nowMs: number): readonly Column<ApiToken>[] => [
   { title: 'EXPIRES', cell: (token) => expiryText(token, nowMs) },
 ];
 
-/** The tokens that work after a restore or a new root CA, for review (TOK28). Empty if there are none. */
+/** The tokens that a restore or a new root CA keeps, for review (TOK28). Empty if there are none. */
 export function validTokensText(
   tokens: readonly ApiToken[],
   nowMs: number,
@@ -46,7 +48,7 @@ export function validTokensText(
   const key: Column<ApiToken> = { title: 'SSH KEY', cell: ({ sshKey }) => sshKey };
   const flags = context === undefined ? [] : ['--context', context];
   return `
-These API tokens and their SSH keys are valid:
+These API tokens and their SSH keys are ${valid.some(({ isHeld }) => isHeld) ? 'from the backup' : 'valid'}:
 
 ${tableOf(valid, [...tokenColumns(nowMs), key], undefined)}
 Remove any that you do not know, had removed before, or that may have leaked. This removes all:

@@ -75,7 +75,7 @@ export class ClusterRestoreCommand extends Command {
     }),
     'resume-backups': Flags.boolean({
       description:
-        'Let the restored cluster write to its backup targets and send heartbeats at once; only if the original is gone',
+        'Let the restored cluster write to its backup targets, send heartbeats and accept all tokens of the backup at once; only if the original is gone',
     }),
     availability: Flags.string({
       description: "Availability of the restored manager's node for tasks",
@@ -153,7 +153,7 @@ Then deploy each stack again, because the backup lacks any later deploy.
 `;
 
 const READ_ONLY_HINT = `
-Its backup targets, if it has any, are read-only, and it sends no heartbeats. Unless this is a drill, resume both with:
+Its backup targets, if it has any, are read-only, it sends no heartbeats, and its API tokens do not work. Unless this is a drill, resume them with:
 
     skein backup resume
 `;

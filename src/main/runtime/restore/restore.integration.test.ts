@@ -34,9 +34,10 @@ import { BackupFile, writeBackup } from '../../cluster/backup/backup-file.ts';
 import { BackupError } from '../../cluster/backup/records.ts';
 import { volumeRecords } from '../../workloads/volumes/stored.ts';
 import { FakeTerminal } from '../../cli/testing/control-socket.ts';
+import { BackupResumeCommand } from '../../commands/backup/resume.ts';
 import { ClusterCaCommand } from '../../commands/cluster/ca.ts';
 import { ClusterRestoreCommand } from '../../commands/cluster/restore.ts';
-import { newBearer, secretFor } from '../tokens/stored.ts';
+import { allTokens, newBearer, secretFor, validKeys } from '../tokens/stored.ts';
 import { restore } from './restore.ts';
 import { writeFrom } from '../../cluster/backup/testing/write-from.ts';
 
@@ -195,7 +196,7 @@ describe('restore', () => {
     await control.CreateSecret({ spec: { annotations: { name: 'new' }, data: Buffer.from('x') } });
   });
 
-  test('[TOK28] a restore and a new root CA list the valid tokens', async (t) => {
+  test('[TOK28] [TOK90] a restore and a new root CA list the tokens, and restored ones wait', async (t) => {
     const node = await startIn(scratch('tokens'));
     t.after(() => node.stop());
     const path = `${scratch('tokens')}.sock`;
@@ -208,6 +209,7 @@ describe('restore', () => {
         { name: 'old', expiresAt: { seconds: 1 } },
       ])
         tx.secrets.create(secretFor(newBearer(), { role: 'admin', ...token }).secret);
+      tx.secrets.create(secretFor(newBearer(), { role: 'admin' }, 'session').secret);
     });
     await writeFrom(channel.service('Operations').Backup({}), scratch('tokens.backup'));
     const config = await Config.load(join(import.meta.dirname, '../../../..'));
@@ -224,6 +226,23 @@ describe('restore', () => {
       assert.match(terminal.stderr, new RegExp(`^ana +admin .* ${sshKey}$`, 'm'));
       assert.match(terminal.stderr, /skein token rm ana ci\n/);
     }
+
+    const restored = await startIn(scratch('again'));
+    t.after(() => restored.stop());
+    const { store } = restored.manager ?? assert.fail();
+    const keys = () => store.view((view) => validKeys(view, Date.now()).map(({ token }) => token));
+    const resume = (...words: string[]) => {
+      const command = new BackupResumeCommand(
+        ['--socket', `${scratch('again')}.sock`, ...words],
+        config,
+      );
+      command.terminal = new FakeTerminal();
+      return command.run();
+    };
+    await assert.rejects(resume(), /removed them since: ana, ci\. .*--yes/);
+    assert.deepEqual([keys(), store.view((view) => allTokens(view, 'session'))], [[], []]);
+    await resume('--yes');
+    assert.deepEqual(keys(), ['ana']);
   });
 
   test('[BAK5] a directory that holds anything is left alone, an empty one is taken', async () => {

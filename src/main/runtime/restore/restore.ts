@@ -57,7 +57,7 @@ export type RestoreOptions = {
   readonly availability: NodeSpecAvailability;
   /** The root CA key, if the cluster uses an external CA. It signs the manager's certificate, and is not stored. */
   readonly rootKeyPem?: string | undefined;
-  /** The cluster may write to its backup targets at once. */
+  /** The cluster may write to its backup targets at once, and its tokens work. */
   readonly resumesBackups?: boolean;
   readonly env: Env;
 };
@@ -208,6 +208,12 @@ async function makeLog(
   const held = await entriesAfter(file.pieces(), index + 1, env, (view) => {
     tokens.push(...allTokens(view));
     return [
+      // A browser may have signed out since the backup.
+      ...[...allTokens(view, 'session'), ...allTokens(view, 'code')].map(
+        ({ id }) =>
+          (tx: Transaction) =>
+            tx.secrets.remove(id),
+      ),
       ...volumeRecords.all(view).map(
         ({ id }) =>
           (tx: Transaction) =>
@@ -222,7 +228,12 @@ async function makeLog(
   const lastIndex = index + held.length + 1;
   const data = await loneEntry(lastIndex, env, (tx) => {
     tx.nodes.create(newNode({ identity, availability }));
-    if (resumesBackups !== true) holdBackups(tx, env.newId());
+    if (resumesBackups !== true)
+      holdBackups(
+        tx,
+        env.newId(),
+        tokens.map(({ id }) => id),
+      );
   });
   const raftDirectory = join(directory, 'raft');
   await mkdir(raftDirectory, { mode: 0o700 });
@@ -246,7 +257,7 @@ async function makeLog(
     },
   );
   await log.saveMember(self);
-  return tokens;
+  return tokens.map((token) => ({ ...token, isHeld: resumesBackups !== true }));
 }
 
 /** The raft IDs of all former members, which must not be reused. */

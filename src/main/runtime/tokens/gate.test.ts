@@ -11,6 +11,8 @@ import { ProblemList } from '../../../shared/wire/gen/problems.ts';
 import { ApiToken } from '../../../shared/wire/gen/tokens.ts';
 import type { LocalCall } from '../../cluster/rpc/local-calls.ts';
 import { open } from '../../cluster/store/testing/store-kit.ts';
+import { realEnv } from '../../env.ts';
+import { holdBackups, resumeBackups } from '../../workloads/volumes/backups/hold.ts';
 import { CALLS_PER_TOKEN_MAX, TokenGate, type TokenGateOptions } from './gate.ts';
 import { newBearer, secretFor } from './stored.ts';
 import { CALL_POOLS } from '../../../shared/model/call-pools.ts';
@@ -34,6 +36,8 @@ async function gateFor(role: string, options: Partial<TokenGateOptions>, allow: 
   return {
     call: ({ path }: { path: string }, write: LocalCall['write'] = resolved) =>
       gate.call(bearer, { path, request: new Uint8Array(), metadata: [], signal, write }),
+    store,
+    token,
     remove: () => store.update((tx) => tx.secrets.remove(token.id)),
   };
 }
@@ -41,6 +45,16 @@ async function gateFor(role: string, options: Partial<TokenGateOptions>, allow: 
 test('[TOK2] an unknown role grants nothing', async () => {
   const { call } = await gateFor('auditor', {});
   await assert.rejects(call(SERVICES.Operations.Status), { code: Code.PERMISSION_DENIED });
+});
+
+test('[TOK90] a restored token works only after the hold, and the hold of an older version has none', async () => {
+  const { call, store, token } = await gateFor('admin', {});
+  await store.update((tx) => holdBackups(tx, 'older'));
+  await call(SERVICES.Operations.Status);
+  await store.update((tx) => holdBackups(tx, 'hold', [token.id]));
+  await assert.rejects(call(SERVICES.Operations.Status), /only after "skein backup resume"/);
+  await store.update((tx) => resumeBackups(tx, realEnv));
+  await call(SERVICES.Operations.Status);
 });
 
 test('[TOK2] a refusal names the lowest role that is enough', async () => {

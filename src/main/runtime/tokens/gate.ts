@@ -17,6 +17,7 @@ import type { ApiToken } from '../../../shared/wire/gen/tokens.ts';
 import { decode, toBuffer } from '../../cluster/rpc/calls.ts';
 import type { LocalCall } from '../../cluster/rpc/local-calls.ts';
 import type { Store } from '../../cluster/store/transaction.ts';
+import { isTokenHeld } from '../../workloads/volumes/backups/hold.ts';
 import { TokenPools } from './pools.ts';
 import { CLI_RULES } from './cli-rules.ts';
 import { DEPLOYER_RULES } from './deployer/rules.ts';
@@ -170,6 +171,12 @@ export class TokenGate {
       throw new RpcError(
         Code.UNAUTHENTICATED,
         `token ${token.name} has expired; create another with "skein token create"`,
+      );
+    }
+    if (this.#options.store.view((view) => isTokenHeld(view, token.id))) {
+      throw new RpcError(
+        Code.UNAUTHENTICATED,
+        `token ${token.name} was restored from a backup, and works only after "skein backup resume" on a manager`,
       );
     }
     return token;

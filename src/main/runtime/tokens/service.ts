@@ -8,6 +8,7 @@ import type { CreateTokenRequest, CreateTokenResponse } from '../../../shared/wi
 import { implement, type Implementation } from '../../cluster/rpc/service.ts';
 import { keyIn, keyText } from '../../cluster/ssh/authorized-key.ts';
 import type { Store, Transaction } from '../../cluster/store/transaction.ts';
+import { isTokenHeld } from '../../workloads/volumes/backups/hold.ts';
 import { listSshManagers, storeSshHost } from './ssh-managers.ts';
 import { allTokens, newBearer, secretFor, tokenNamed } from './stored.ts';
 
@@ -133,7 +134,11 @@ export function tokensService(context: Context): Implementation {
     // The gate does the checking.
     GetSpecApproval: () => ({ isRestricted: false, supersededIds: [] }),
     ListTokens: () => ({
-      tokens: store.view(allTokens).toSorted((a, b) => (a.name < b.name ? -1 : 1)),
+      tokens: store
+        .view((view) =>
+          allTokens(view).map((token) => ({ ...token, isHeld: isTokenHeld(view, token.id) })),
+        )
+        .toSorted((a, b) => (a.name < b.name ? -1 : 1)),
     }),
     ListSshManagers: (request) =>
       store.view((view) => listSshManagers(view, request, context.nowMs())),

@@ -9,6 +9,7 @@ import type { TokenKey } from '../../cluster/ssh/token-lines.ts';
 import { SecretKind } from '../../cluster/store/secret-kind.ts';
 import type { Transaction } from '../../cluster/store/transaction.ts';
 import type { View } from '../../cluster/store/view.ts';
+import { isTokenHeld } from '../../workloads/volumes/backups/hold.ts';
 
 const SESSIONS = 'com.skein.session/';
 const LOGIN_CODES = 'com.skein.login-code/';
@@ -63,11 +64,12 @@ export const tokenNamed = (view: View, name: string): ApiToken | undefined =>
 export const allTokens = (view: View, kind: Kind = 'token'): ApiToken[] =>
   KINDS[kind].all(view).map(({ token }) => token);
 
-/** The SSH keys of the tokens that have not expired, ordered by name. */
+/** The SSH keys of the tokens that have not expired and are not held, ordered by name. */
 export const validKeys = (view: View, nowMs: number): TokenKey[] =>
   KINDS.token
     .all(view)
     .filter(({ token }) => token.sshKey !== '' && !isExpired(token, nowMs))
+    .filter(({ token }) => !isTokenHeld(view, token.id))
     .map(({ token, publicKey }) => ({ token: token.name, fingerprint: token.sshKey, publicKey }))
     .toSorted((a, b) => (a.token < b.token ? -1 : 1));
 

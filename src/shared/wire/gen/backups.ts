@@ -192,20 +192,26 @@ export const StoredBackupTarget: Codec<StoredBackupTarget> = {
 export type BackupHold = {
   readonly ownTargetIds: readonly string[];
   readonly stopsHeartbeats: boolean;
+  readonly tokenIds: readonly string[];
 };
 
-const KNOWN_BackupHold: ReadonlySet<number> = new Set([1, 2]);
+const KNOWN_BackupHold: ReadonlySet<number> = new Set([1, 2, 3]);
 export const BackupHold: Codec<BackupHold> = {
   name: 'skein.v1.BackupHold',
   create(init: Init<BackupHold> = {}): BackupHold {
     return {
       ownTargetIds: [...(init.ownTargetIds ?? [])],
       stopsHeartbeats: init.stopsHeartbeats ?? false,
+      tokenIds: [...(init.tokenIds ?? [])],
     };
   },
   encode: (message) => encodeWith(BackupHold.write, message),
   decode: (bytes) => decodeWith('skein.v1.BackupHold', BackupHold.read, bytes),
   write(w: Writer, m: BackupHold): void {
+    for (let i = m.tokenIds.length - 1; i >= 0; i -= 1) {
+      w.string(m.tokenIds[i]!);
+      w.varint(26);
+    }
     if (m.stopsHeartbeats !== false) {
       w.bool(m.stopsHeartbeats);
       w.varint(16);
@@ -218,6 +224,7 @@ export const BackupHold: Codec<BackupHold> = {
   read(r: Reader, end: number): BackupHold {
     const _ownTargetIds: string[] = [];
     let _stopsHeartbeats: boolean = false;
+    const _tokenIds: string[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -227,6 +234,9 @@ export const BackupHold: Codec<BackupHold> = {
         case 16:
           _stopsHeartbeats = r.bool();
           break;
+        case 26:
+          _tokenIds.push(r.string());
+          break;
         default:
           r.skip(tag, KNOWN_BackupHold);
       }
@@ -234,6 +244,7 @@ export const BackupHold: Codec<BackupHold> = {
     return {
       ownTargetIds: _ownTargetIds,
       stopsHeartbeats: _stopsHeartbeats,
+      tokenIds: _tokenIds,
     };
   },
 };

@@ -1586,6 +1586,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
   'skein.v1.BackupHold': [
     ['own_target_ids', 'ownTargetIds', 1, 'string', 'repeated'],
     ['stops_heartbeats', 'stopsHeartbeats', 2, 'bool', 'optional'],
+    ['token_ids', 'tokenIds', 3, 'string', 'repeated'],
   ],
   'skein.v1.BackupClaim': [
     ['number', 'number', 1, 'uint32', 'optional'],
@@ -3646,6 +3647,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['hosts', 'hosts', 9, 'string', 'repeated'],
     ['images_from', 'imagesFrom', 10, 'string', 'repeated'],
     ['has_expired', 'hasExpired', 56, 'bool', 'optional'],
+    ['is_held', 'isHeld', 57, 'bool', 'optional'],
   ],
   'skein.v1.StoredApiToken': [
     ['token', 'token', 1, 'skein.v1.ApiToken', 'optional'],

@@ -23,9 +23,10 @@ export type ApiToken = {
   readonly hosts: readonly string[];
   readonly imagesFrom: readonly string[];
   readonly hasExpired: boolean;
+  readonly isHeld: boolean;
 };
 
-const KNOWN_ApiToken: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 56]);
+const KNOWN_ApiToken: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 56, 57]);
 export const ApiToken: Codec<ApiToken> = {
   name: 'skein.v1.ApiToken',
   create(init: Init<ApiToken> = {}): ApiToken {
@@ -41,12 +42,17 @@ export const ApiToken: Codec<ApiToken> = {
       hosts: [...(init.hosts ?? [])],
       imagesFrom: [...(init.imagesFrom ?? [])],
       hasExpired: init.hasExpired ?? false,
+      isHeld: init.isHeld ?? false,
     };
   },
   encode: (message) => encodeWith(ApiToken.write, message),
   decode: (bytes) => decodeWith('skein.v1.ApiToken', ApiToken.read, bytes),
   write(w: Writer, m: ApiToken): void {
     let mark = 0;
+    if (m.isHeld !== false) {
+      w.bool(m.isHeld);
+      w.varint(456);
+    }
     if (m.hasExpired !== false) {
       w.bool(m.hasExpired);
       w.varint(448);
@@ -109,6 +115,7 @@ export const ApiToken: Codec<ApiToken> = {
     const _hosts: string[] = [];
     const _imagesFrom: string[] = [];
     let _hasExpired: boolean = false;
+    let _isHeld: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -147,6 +154,9 @@ export const ApiToken: Codec<ApiToken> = {
         case 448:
           _hasExpired = r.bool();
           break;
+        case 456:
+          _isHeld = r.bool();
+          break;
         default:
           r.skip(tag, KNOWN_ApiToken);
       }
@@ -163,6 +173,7 @@ export const ApiToken: Codec<ApiToken> = {
       hosts: _hosts,
       imagesFrom: _imagesFrom,
       hasExpired: _hasExpired,
+      isHeld: _isHeld,
     };
   },
 };

@@ -40,14 +40,18 @@ export const READ_ONLY_CAUSE =
   'If the original is gone, run "skein backup resume"';
 
 /** An internal secret with a new name, because `cluster restore` writes it without seeing the restored objects. */
-export const holdBackups = (tx: Transaction, id: string): void =>
-  tx.secrets.create(holds.secretOf(id, BackupHold.create({ stopsHeartbeats: true }), id));
+export const holdBackups = (tx: Transaction, id: string, tokenIds: readonly string[] = []): void =>
+  tx.secrets.create(holds.secretOf(id, BackupHold.create({ stopsHeartbeats: true, tokenIds }), id));
 
 export const isHeld = (view: View): boolean => holds.all(view).length > 0;
 
 /** A test of a restore must not hide the death of production from its monitor (ALR17). */
 export const areHeartbeatsHeld = (view: View): boolean =>
   holds.all(view).some(({ stopsHeartbeats }) => stopsHeartbeats);
+
+/** The token may have been removed after the backup (TOK90). */
+export const isTokenHeld = (view: View, id: string): boolean =>
+  holds.all(view).some(({ tokenIds }) => tokenIds.includes(id));
 
 const isHeldIn = (view: View, { target }: Named): boolean =>
   holds.all(view).some(({ ownTargetIds }) => !ownTargetIds.includes(target.id));
