@@ -87,8 +87,8 @@ export class UpCommand extends Command {
     timeout: waitFlags.timeout,
     executor: Flags.string({
       description:
-        "Task executor for all nodes: docker, process, simulated or auto (default: the file's " +
-        'setting, or auto)',
+        'Task executor for all nodes: docker, process, simulated, or auto for processes if there is no Docker ' +
+        "(default: the file's setting, or docker for a new node)",
     }),
     'engine-addr': nodeFlags['engine-addr'],
     'state-dir': stateDirFlag,

@@ -62,8 +62,8 @@ type Labels = Readonly<Record<string, string>>;
 
 export type DesiredWorker = {
   readonly name: string;
-  /** As `--executor` takes it. */
-  readonly executor: string;
+  /** As `--executor` takes it; undefined if the file names none. */
+  readonly executor: string | undefined;
   readonly labels: Labels;
   readonly engineLabels: Labels;
   /** As `--cpus`, `--memory` and `--generic-node-resources` take them. */
@@ -97,7 +97,7 @@ export type DesiredCluster = {
     readonly listen: string | undefined;
     readonly advertise: string | undefined;
     readonly availability: 'active' | 'pause' | 'drain';
-    readonly executor: string;
+    readonly executor: string | undefined;
   };
   readonly workers: readonly DesiredWorker[];
   readonly networks: readonly NetworkSpec[];
@@ -282,7 +282,7 @@ class Reader {
         listen,
         advertise,
         availability: availability ?? 'drain',
-        executor: executor ?? ((availability ?? 'drain') === 'drain' ? 'none' : 'auto'),
+        executor: executor ?? ((availability ?? 'drain') === 'drain' ? 'none' : undefined),
       },
       workers: this.#workers(shape),
       networks: this.#networks(shape),
@@ -353,8 +353,8 @@ class Reader {
       }
       if (taken.has(name)) this.#problem([...path, 'name'], `duplicate worker name "${name}"`);
       taken.add(name);
-      const executor = item.executor ?? 'auto';
-      if (!/^(auto|docker|process|simulated(:\d+)?)$/.test(executor)) {
+      const { executor } = item;
+      if (executor !== undefined && !/^(auto|docker|process|simulated(:\d+)?)$/.test(executor)) {
         const text = `"${executor}" is not an executor; use auto, docker, process or simulated`;
         this.#problem([...path, 'executor'], text);
       }

@@ -49,9 +49,8 @@ export const nodeFlags = {
   }),
   executor: Flags.string({
     description:
-      'How tasks run: docker, process, simulated, none (managers only) or auto. auto chooses ' +
-      'docker if it finds a Docker Engine at the first start, otherwise process, and keeps ' +
-      'that choice',
+      'How tasks run: docker, process, simulated, none (managers only) or auto. auto keeps ' +
+      "the node's executor, and is docker for a new node",
     default: 'auto',
   }),
   'engine-addr': Flags.string({

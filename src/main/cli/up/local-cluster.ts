@@ -12,7 +12,7 @@ import { CommandError } from '../command-error.ts';
 import type { Control } from '../../../shared/client/cluster.ts';
 import { withCluster } from '../connection.ts';
 import { theCluster } from '../../../shared/client/lookup.ts';
-import { autoExecutor } from '../../runtime/node/executor/choice.ts';
+import { autoExecutor, noDockerText } from '../../runtime/node/executor/choice.ts';
 import { readExecutorHistory } from '../../runtime/node/executor/record.ts';
 import { detectEngine } from '../docker/engine.ts';
 import { freeAddressPool } from './address-pool.ts';
@@ -150,7 +150,7 @@ export class LocalCluster {
   }
 
   /** The nodes that run tasks; the manager is the last one, so that its part changes nothing for workers. */
-  get #runners(): readonly { readonly name: string; readonly executor: string }[] {
+  get #runners(): readonly { readonly name: string; readonly executor: string | undefined }[] {
     const { manager, workers } = this.#options.desired;
     const own = manager.executor === 'none' ? [] : [{ name: MANAGER, executor: manager.executor }];
     return [...workers, ...own];
@@ -161,14 +161,18 @@ export class LocalCluster {
     const { executor, engineAddress, emit } = this.#options;
     const runners = this.#runners;
     const wanted = runners.map((node) => executor ?? node.executor);
-    const meant = new Map<string, string>();
-    if (wanted.includes('auto')) {
+    const meant = new Map<string, { flag: string; expected: string }>();
+    if (wanted.some((each = 'auto') => each === 'auto')) {
       const engine = await detectEngine(engineAddress);
       const lines = new Set<string>();
-      for (const { name } of runners.filter((_, at) => wanted[at] === 'auto')) {
+      for (const [at, { name }] of runners.entries()) {
+        if ((wanted[at] ?? 'auto') !== 'auto') continue;
         const history = await readExecutorHistory(join(this.#stateDir, name));
-        const { kind, why } = autoExecutor(history, engine);
-        meant.set(name, kind);
+        const { why, lacksDocker, ...found } = autoExecutor(history, engine);
+        // Only an `auto` that the user has written may run commands on this machine (EXC20).
+        if (lacksDocker && wanted[at] === undefined) throw new CommandError(noDockerText(why));
+        const kind = lacksDocker ? 'process' : found.kind;
+        meant.set(name, { flag: lacksDocker ? kind : 'auto', expected: kind });
         lines.add(`tasks run as ${kind === 'docker' ? 'containers' : 'processes'}: ${why}`);
         if (kind === 'docker' && !engine.isThere) {
           lines.add('waiting for the Docker Engine: start it, or use --executor process');
@@ -183,7 +187,7 @@ export class LocalCluster {
       runners.map(({ name }, at) => {
         const kind = wanted[at] ?? 'auto';
         const flag = kind === 'simulated' ? `simulated:${at + 1}` : kind;
-        return [name, { flag, expected: meant.get(name) ?? kind.replace(/:.*/, '') }];
+        return [name, meant.get(name) ?? { flag, expected: kind.replace(/:.*/, '') }];
       }),
     );
   }

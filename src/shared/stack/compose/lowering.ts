@@ -122,7 +122,7 @@ class Lowering {
   /** One node that manages and runs tasks, as people have who write Compose files, unless they say more. */
   #clusterSettings(own: Tree | undefined): readonly (readonly [string, Entry])[] {
     const { place } = this.#file;
-    const manager = textsAt(place, { availability: 'active', executor: 'auto' });
+    const manager = textsAt(place, { availability: 'active' });
     const settings: (readonly [string, Entry])[] = [];
     for (const [key, entry] of entriesOf(own)) {
       if (Object.hasOwn(CLUSTER.parts, key)) settings.push([key, entry]);

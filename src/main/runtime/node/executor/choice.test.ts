@@ -63,15 +63,18 @@ test('[EXC1] a node keeps the executor of its first start, until it leaves', asy
   assert.equal(await start(undefined), 'none');
   assert.equal(await start(auto(ABSENT)), 'docker /a');
   await forgetCluster(stateDir);
-  assert.equal(await start(auto(ABSENT)), 'process');
+  assert.equal(await start(PROCESS), 'process');
   assert.equal(await start(auto(UP)), 'process');
+  assert.equal(await start(auto(ABSENT)), 'process');
   await forgetCluster(stateDir);
   assert.equal(await start(auto(STOPPED)), 'docker /a');
 });
 
-test('[EXC1] a node that has only run without an executor chooses as at a first start', async () => {
+test('[EXC1] a node without Docker runs no processes unless it is told to', async () => {
+  assert.equal(await start(auto(ABSENT)), 'docker /a');
+  await forgetCluster(stateDir);
   assert.equal(await start(undefined), 'none');
-  assert.equal(await start(auto(ABSENT)), 'process');
+  assert.equal(await start(auto(ABSENT)), 'docker /a');
 });
 
 test('[EXC1] a node stays with the engine that has its containers', async () => {

@@ -45,12 +45,17 @@ type TaskEvidence = {
 
 const NO_TASKS: TaskEvidence = { active: 0, hasContainers: false, hasActiveProcesses: false };
 
-export type AutoChoice = { readonly kind: 'docker' | 'process'; readonly why: string };
+export type AutoChoice = {
+  readonly kind: 'docker' | 'process';
+  readonly why: string;
+  /** The node has run no tasks, and there is no sign of an engine. */
+  readonly lacksDocker?: boolean;
+};
 
 const runsRealTasks = (kind: string | undefined): kind is AutoChoice['kind'] =>
   kind === 'docker' || kind === 'process';
 
-/** What `--executor auto` means for a node. In doubt it is never `process`, which runs commands on the host. */
+/** What `--executor auto` means for a node. Only a node that has run processes gets `process`, which runs commands on the host. */
 export function autoExecutor(
   { record, hasRun, hasProcessDirectory }: ExecutorHistory,
   engine: DetectedEngine,
@@ -75,9 +80,13 @@ export function autoExecutor(
         why: 'this node may have run containers; use --executor to change the executor',
       };
     }
+    if (!engine.isInstalled) return { kind: 'process', why: engine.description };
   }
-  return { kind: engine.isInstalled ? 'docker' : 'process', why: engine.description };
+  return { kind: 'docker', why: engine.description, lacksDocker: !engine.isInstalled };
 }
+
+export const noDockerText = (why: string): string =>
+  `cannot run tasks: ${why}; install Docker or get access to it, or use --executor process to run their commands on this host`;
 
 export type ExecutorContext = {
   readonly stateDir: string;
@@ -128,12 +137,13 @@ function resolve(
   if (request === undefined || !('engine' in request)) return request;
   const { engine, pull } = request;
   if (request.kind === 'auto') {
-    const { kind, why } = autoExecutor(history, engine, tasks);
+    const { kind, why, lacksDocker } = autoExecutor(history, engine, tasks);
     if (kind === 'process') {
       log.warn({}, `tasks run as processes: ${why}`);
       return { kind, stateDir: processStateDir(stateDir) };
     }
-    if (!engine.isThere) log.info({}, `tasks run as containers: ${why}`);
+    if (lacksDocker) log.warn({}, noDockerText(why));
+    else if (!engine.isThere) log.info({}, `tasks run as containers: ${why}`);
     if (history.record === undefined && tasks.hasActiveProcesses) {
       log.warn({}, 'tasks were also started as processes on this host; stop those processes');
     }
