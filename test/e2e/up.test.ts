@@ -7,6 +7,7 @@ import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, test } from 'node:test';
+import { detectEngine } from '../../src/main/cli/docker/engine.ts';
 import { readRecord } from '../../src/main/cli/up/state.ts';
 import { freePort } from '../support/cluster.ts';
 import { DockerEngine, whyNoEngine } from '../support/dockerd.ts';
@@ -302,6 +303,18 @@ volumes: { data: }
       assert.deepEqual(processesOf(directory), []);
     },
   );
+
+  test('[EXC20] without Docker, commands run on this machine only if the user says so', async (t) => {
+    const DOCKER_HOST = `unix://${join(directory, 'none.sock')}`;
+    if ((await detectEngine(undefined, { DOCKER_HOST })).isInstalled)
+      return t.skip('systemd starts Docker on this machine');
+    prefix = ['env', `DOCKER_HOST=${DOCKER_HOST}`];
+    const { code, stderr } = await run(['up', file, '--detach'], true);
+    assert.match(stderr, /cannot run tasks: no Docker Engine .* --executor process/);
+    assert.deepEqual([code, processesOf(directory)], [1, []]);
+    await writeFile(file, FILE(1).replace('workers: 2', 'workers: { count: 1, executor: auto }'));
+    assert.match((await run(['up', file, '--detach'])).stderr, /tasks run as processes/);
+  });
 
   test('a file that is not right starts nothing', async () => {
     await writeFile(file, 'name: e2e\nservices:\n  web: { imag: x }\n');

@@ -19,7 +19,7 @@ export type Expected = {
 const WAIT_MS = 180_000;
 const DEPLOYS = /skein (?:stack )?(?:deploy|rollback)(?!.*--refuse-dangerous)/;
 const ASKS =
-  /skein (?:volume failover|volume reset|volume rm|node retire|backup restore|cluster apply)(?!.*--yes)/;
+  /skein (?:backup resume|volume failover|volume reset|volume rm|node retire|backup restore|cluster apply)(?!.*--yes)/;
 /** There is no registry to ask, and the certificates are from the cluster's own authority. */
 const ENVIRONMENT = 'DOCKER_SERVICE_PREFER_OFFLINE_IMAGE=1 CURL_CA_BUNDLE=$HOME/root.pem';
 
