@@ -77,6 +77,6 @@ export function whyNoPublicJoin(
     mode === 'auto' ? 'Run "skein cluster update --encrypt-networks always", then give' : 'Give';
   return (
     `its address is public, and these networks are not encrypted: ${names.toSorted().join(', ')}. ` +
-    `${first} each network another "name" in its Compose file, and deploy with --prune (docs/networking/networks.md)`
+    `${first} each network another "name" in its Compose file, deploy, and remove the old one with "skein network rm" (docs/networking/networks.md)`
   );
 }
