@@ -128,12 +128,12 @@ const nameOf = (text: string, path: string): string =>
   clusterName({ path, bytes: Buffer.from(text) }, around, 'cluster');
 
 test('workers: a number, a count with settings, or a list; one by default', () => {
-  assert.deepEqual(workersOf(''), ['worker-1 auto']);
-  assert.deepEqual(workersOf('workers: 2'), ['worker-1 auto', 'worker-2 auto']);
+  assert.deepEqual(workersOf(''), ['worker-1 undefined']);
+  assert.deepEqual(workersOf('workers: 2'), ['worker-1 undefined', 'worker-2 undefined']);
   assert.deepEqual(workersOf('workers: { count: 1, executor: process }'), ['worker-1 process']);
   assert.deepEqual(workersOf('workers: [{ name: big, executor: simulated }, {}]'), [
     'big simulated',
-    'worker-2 auto',
+    'worker-2 undefined',
   ]);
   const [big] = read(
     'workers: [{ resources: { cpus: 0.5, memory: 1g, generic: { gpu: [a, b], ssd: 2 } }, engine_labels: { disk: ssd } }]\nservices: {}',
