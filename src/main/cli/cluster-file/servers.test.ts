@@ -93,11 +93,13 @@ test('[CFL6] while a manager is down, a worker joins and a manager does not', ()
 });
 
 test('[CTL140] a public server is left unchanged while a network is plain, and a private one joins', () => {
-  const at = (planned: string) =>
-    planFor(SAME, 'role: worker, pool: { size: 1G }', { whyNoPublicJoin: 'plain', planned });
-  assert.equal(at('203.0.113.2').changes, '');
-  assert.match(at('203.0.113.2').left, /ssh:\/\/b: cannot join: plain/);
-  assert.match(at('10.0.0.2').changes, /^add +server ssh:\/\/b/);
+  const [outside, inside] = ['203.0.113.2', '10.0.0.2'].map((planned) =>
+    planFor(SAME, 'role: worker, pool: { size: 1G }', { whyNoPublicJoin: 'plain', planned }),
+  );
+  assert.ok(outside && inside);
+  assert.equal(outside.changes, '');
+  assert.match(outside.left, /ssh:\/\/b: cannot join: plain/);
+  assert.match(inside.changes, /^add +server ssh:\/\/b/);
 });
 
 test('a removed node is not told to leave if its certificate has expired', async () => {

@@ -143,7 +143,7 @@ export class CertificateAuthority {
     for (let attempt = 1; ; attempt += 1) {
       try {
         const id = await store.update((tx) =>
-          this.#create(tx, env.newId(), role, request, address),
+          this.#create(tx, env.newId(), role, { ...request, address }),
         );
         log.info({ node: id, role }, 'a node is joining');
         return id;
@@ -158,8 +158,7 @@ export class CertificateAuthority {
     tx: CaTransaction,
     id: string,
     role: NodeRole,
-    { csr, availability }: IssueNodeCertificateRequest,
-    address: string,
+    { csr, availability, address }: IssueNodeCertificateRequest & { readonly address: string },
   ): string {
     // A node repeats its request if the response was lost, as in an election.
     for (const node of tx.nodes.find('joining', 'true')) {
