@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ENCRYPT_NETWORKS_LABEL, withLabel } from '../../../shared/model/cluster-labels.ts';
-import { MESH_PLUGIN, TUNNEL_PLUGIN } from '../../../shared/model/nodes/engines.ts';
+import { FACTS } from '../../../shared/model/nodes/facts.ts';
 import { Network } from '../../../shared/wire/gen/objects.ts';
 import { IssueNodeCertificateRequest } from '../../../shared/wire/gen/ca.ts';
 import { certificateRequest, newKey } from '../../base/x509/certificates.ts';
@@ -42,8 +42,8 @@ function addNetwork(bench: Bench, mode: string | undefined, options: Record<stri
 
 function sessionAt(bench: Bench, address: string) {
   const plugins = [
-    { type: MESH_PLUGIN, name: `${address}:7947` },
-    { type: TUNNEL_PLUGIN, name: 'vxlan' },
+    { type: FACTS.mesh, name: `${address}:7947` },
+    { type: FACTS.tunnel, name: 'vxlan' },
   ];
   return bench.calls.open('n1', 'Session', {
     description: { hostname: 'n1', engine: { plugins } },
