@@ -403,3 +403,47 @@ test("[CHG33] a new mount of a file that hides production's version is dangerous
   assert.deepEqual((await laptop.deploy()).dangers, []);
   assert.equal(volume.files()['data/users'], 'real');
 });
+
+const clusterFile = (key: string): string =>
+  `servers: { "ssh://a.test": { role: manager } }\nalerts: { team: { url: { file: ${key} } } }`;
+
+for (const from of ['the laptop', 'a clone', 'a laptop that has moved it', 'a copy without Git']) {
+  test(`[KEYF4] [KEYF5] a deploy from ${from} deletes a key that was sent as an ignored file`, async (t) => {
+    const { laptop, clone, volume } = await openSentLab(t);
+    laptop.write({ '../.gitignore': 'local/\n', 'local/key': 'hush', 'local/a': '1', page: '1' });
+    laptop.commit();
+    await laptop.deploy();
+    volume.write({ 'local/upload': 'real' });
+    const isMoved = from.includes('moved');
+    if (isMoved) fs.renameSync(laptop.at('local/key'), laptop.at('../../key'));
+    laptop.write({ '../cluster.yaml': clusterFile(isMoved ? '../key' : 'app/local/key') });
+    laptop.commit();
+    if (from.includes('Git')) laptop.remove('../.git');
+    const checkout = from === 'a clone' ? clone() : laptop;
+    const { text, dangers } = await checkout.deploy();
+    assert.match(text, /sent the secrets in local\/key with \.\/app\. Rotate[^]*delete local\/key/);
+    assert.doesNotMatch(text, /may keep/);
+    assert.deepEqual(dangers, []);
+    assert.deepEqual(volume.files(), { 'local/a': '1', 'local/upload': 'real', page: '1' });
+    const again = await checkout.deploy();
+    assert.deepEqual([again.isChanged, again.text.includes('Rotate')], [false, false]);
+  });
+}
+
+test('[KEYF5] a key that a rollback has brought back goes again, and one that a container has changed is reported', async (t) => {
+  const { laptop, clone, volume, rollback } = await openSentLab(t);
+  laptop.write({ '../.gitignore': 'key\n', key: 'hush', page: '1' });
+  laptop.commit();
+  await laptop.deploy();
+  laptop.write({ '../cluster.yaml': clusterFile('app/key') });
+  laptop.commit();
+  await clone().deploy();
+  assert.deepEqual(volume.files(), { page: '1' });
+  await rollback();
+  assert.match((await laptop.deploy()).text, /Rotate[^]*leave out the secrets in key/);
+  assert.deepEqual(volume.files(), { page: '1' });
+  await rollback();
+  volume.write({ key: 'changed' });
+  assert.match((await laptop.deploy()).text, /volume shop_dir-app may keep key/);
+  assert.equal(volume.files()['key'], 'changed');
+});

@@ -399,6 +399,9 @@ async function addSentFiles(a: StoredHost): Promise<void> {
   mkdirSync(join(HOME, 'sent/conf'));
   const files = {
     'compose.yaml': SENT_STACK,
+    // The archive of ./settings lists the key as withheld.
+    'cluster.yaml':
+      'servers: { "ssh://a.invalid": {} }\nalerts: { a: { url: { file: settings/key } } }',
     'conf/site': 'unchanged\n',
     // An empty file may become a database, so the node records its writers.
     'acme.json': '',

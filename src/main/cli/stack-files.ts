@@ -13,7 +13,12 @@ import { servicesReading } from '../../shared/stack/compose/project/variables-ke
 import type { Source } from '../../shared/stack/compose/project/project.ts';
 import { type BuildFlags, scopeOf } from './images/flags.ts';
 import { machine } from './machine.ts';
-import { type FileContext, Outside, type RelativeBinds } from '../../shared/stack/outside.ts';
+import {
+  type FileContext,
+  type LocalProject,
+  Outside,
+  type RelativeBinds,
+} from '../../shared/stack/outside.ts';
 import { ConfigError, noteLines, problemLines } from '../../shared/stack/problems.ts';
 import { FILE_BYTES_MAX } from '../../shared/stack/source/limits.ts';
 import { printFileNotes } from './deploy/brief-plan.ts';
@@ -116,6 +121,7 @@ const keyOf = (paths: readonly string[]): string => paths.map((path) => resolve(
 
 type ProjectStack = DesiredCluster &
   Record<'relativeBinds' | 'pwdBinds', RelativeBinds> & {
+    readonly project: LocalProject;
     /** The stored variables, if the files use them. */
     readonly fetched?: Fetched;
   };
@@ -159,8 +165,8 @@ export async function desiredStack(
   }
   printFileNotes(terminal, noteLines(desired.notes));
   terminal.err(fetched === undefined ? envFileWarning(result, around) : otherDotEnvWarning(result));
-  const { relativeBinds, pwdBinds } = outside;
-  return { ...desired, relativeBinds, pwdBinds, ...(fetched && { fetched }) };
+  const { relativeBinds, pwdBinds, project } = outside;
+  return { ...desired, relativeBinds, pwdBinds, project, ...(fetched && { fetched }) };
 }
 
 type Loaded = Pick<ReturnType<typeof loadComposeFiles>, 'active' | 'outside'>;

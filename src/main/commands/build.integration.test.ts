@@ -347,7 +347,7 @@ test('on a terminal, where Docker prints its own errors, the advice names the er
   );
 });
 
-test("a secret's value is not among Docker's arguments", async (t) => {
+test("[KEYF6] a secret's value is not among Docker's arguments", async (t) => {
   const { directory, docker, run, write } = await setUp(t);
   writeFileSync(join(directory, '.env'), 'BUILD_TEST_TOKEN=hush');
   const file = write(`
@@ -356,9 +356,31 @@ secrets: { token: { environment: BUILD_TEST_TOKEN }, key: { file: 'a,b' } }`);
   await run('build', '-c', file, '--stack=shop', '--no-cache');
   const secrets = `--secret=id=token,env=SKEIN_BUILD_SECRET_0 --secret=id=key,"src=${directory}/a,b"`;
   assert.deepEqual(docker.takeCalls(/^(build|input)/), [
-    `build --tag=shop-web:latest --file=- --build-arg=A=b c ${secrets} --no-cache ${directory}`,
+    `build --tag=shop-web:latest --file=- --build-arg=A ${secrets} --no-cache ${directory}`,
     'input: FROM a hush',
   ]);
+  const args = ['A=1', 'A=b=c', 'SSH_PRIVATE_KEY=k', 'PATH=/x', 'DOCKER_HOST=x', 'a.b=x'];
+  await run('build', '-c', file, ...args.map((arg) => `--build-arg=${arg}`));
+  const [call = '', ...variables] = docker.takeCalls(/^build |^env: (?:A=|SSH_PRIV|\w+=\/?x$)/);
+  assert.deepEqual(call.match(/(?<=--build-arg=)\S+/g), ['A', 'SSH_PRIVATE_KEY', ...args.slice(3)]);
+  assert.deepEqual(variables.toSorted(), ['env: A=b=c', 'env: SSH_PRIVATE_KEY=k']);
+});
+
+test('[KEYF3] no image is built if one would contain a key', async (t) => {
+  const { directory, docker, run, write, deploy } = await setUp(t);
+  const cluster = 'servers: { "ssh://a.test": {} }\nalerts: { a: { url: { file: url.txt } } }';
+  writeFileSync(join(directory, 'cluster.yaml'), cluster);
+  writeFileSync(join(directory, 'url.txt'), 'hush');
+  const text = `services:
+  first: { build: { dockerfile_inline: FROM a } }
+  web: { build: { dockerfile_inline: "FROM a\\nCOPY . ." } }`;
+  const refusal = /cannot build the image of service web: it would contain the secrets in url.txt/;
+  await assert.rejects(deploy(text), refusal);
+  await assert.rejects(run('build', '-c', write(text)), refusal);
+  await assert.rejects(run('stack:diff', '-c', write(text), 'shop'), refusal);
+  assert.deepEqual(docker.takeCalls(/^build /), []);
+  writeFileSync(join(directory, '.dockerignore'), 'url.txt');
+  await deploy(text);
 });
 
 test('a context that contains the state of "skein up" is reported until it is ignored', async (t) => {
@@ -472,7 +494,7 @@ services:
   web: { build: ., platform: linux/arm64, env_file: gone, secrets: [key], environment: ["A=\${UNSET:?}"] }
 secrets: { key: { file: gone } }`);
   await run('build', '-c', file, '--build-arg=A=1', '--build-arg=UNSET');
-  assert.match(docker.takeCalls(/^build /).join(), /--platform=linux\/arm64 --build-arg=A=1 \S+$/);
+  assert.match(docker.takeCalls(/^build /).join(), /--platform=linux\/arm64 --build-arg=A \S+$/);
 });
 
 test('a deploy follows pull_policy: build, and a platform that its nodes have', async (t) => {

@@ -92,7 +92,9 @@ export class BuildCommand extends ClientCommand {
     }));
     const builder = new Builder({ terminal, isQuiet: flags.quiet }, builds);
     const origins = new Origins(terminal);
-    for (const build of selected(builds, argv.map(String))) {
+    const wanted = selected(builds, argv.map(String));
+    await builder.requireNoKeys(wanted);
+    for (const build of wanted) {
       const lists = [flags.platform, build.platforms, [build.platform ?? []].flat()];
       const platforms = (lists.find((list) => list.length > 0) ?? []).map(parsePlatform);
       if (flags.push && build.hasImageKey) this.print(await builder.publish(build, platforms));

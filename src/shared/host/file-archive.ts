@@ -26,6 +26,8 @@ type About = {
   readonly lacksGit: boolean;
   /** When it was packed, if Git was asked. A deploy's archive is always later than those that it replaces. */
   readonly packedMs?: number;
+  /** Key files, which are deleted if an earlier archive has sent them, even as ignored files. */
+  readonly withheld?: readonly string[];
 };
 
 export type ArchiveEntry = {
@@ -110,7 +112,7 @@ type Fields = Readonly<Record<string, unknown>>;
 const listOf = (value: unknown): readonly unknown[] => (Array.isArray(value) ? value : []);
 const countOf = (value: unknown): number => (isCount(value) ? value : 0);
 
-const parseAbout = ({ spared, carried, bytes, lacksGit, packedMs }: Fields): About => ({
+const parseAbout = ({ spared, carried, bytes, lacksGit, packedMs, withheld }: Fields): About => ({
   spared: listOf(spared).filter(isArchivePath),
   carried: listOf(carried)
     .filter(isRecord)
@@ -123,6 +125,7 @@ const parseAbout = ({ spared, carried, bytes, lacksGit, packedMs }: Fields): Abo
   bytes: countOf(bytes),
   lacksGit: lacksGit === true,
   ...(typeof packedMs === 'number' && { packedMs }),
+  ...(withheld !== undefined && { withheld: listOf(withheld).filter(isArchivePath) }),
 });
 
 export const packedMsOf = (outline: Outline): number | undefined => outline[0]?.about?.packedMs;

@@ -1,4 +1,5 @@
 /** How the image of a Compose service is built. */
+import type { LocalProject } from './outside.ts';
 
 /** `OS/ARCHITECTURE[/VARIANT]`. */
 export const PLATFORM = /^[a-z]+\/\w+(?:\/[\w.]+)?$/;
@@ -49,6 +50,7 @@ export type Build = {
   /** The service's own `platform`. */
   readonly platform?: string;
   readonly recipe: Recipe;
+  readonly project: LocalProject;
 };
 
 /** Which services with a `build` key are always built: those without `image` or with `pull_policy: build`, or all. */

@@ -29,6 +29,13 @@ export type FileContext = {
   readonly stored?: StoredVariables | 'ignored';
 };
 
+/** Where a project's Compose files are on this machine. */
+export type LocalProject = {
+  readonly directory: string;
+  /** Whether they have `x-skein.variables: cluster`, also if this command reads `.env`. */
+  readonly hasStoredVariables: boolean;
+};
+
 /** An `env_file` or `label_file` of a service. */
 export type VariableFile = {
   readonly path: string;
@@ -71,6 +78,7 @@ export class Outside {
   #usedPwd: string | undefined;
   /** Set if they replace `.env`. */
   #stored: StoredVariables | undefined;
+  #hasStoredVariables = false;
 
   /**
    * @param path the file from which relative paths are resolved
@@ -110,10 +118,15 @@ export class Outside {
   /** Lets the stored variables replace `.env`. False if the caller cannot supply them. */
   useStored(): boolean {
     const { stored } = this.#around;
+    this.#hasStoredVariables = true;
     if (typeof stored !== 'object') return stored === 'ignored';
     stored.isRequested = true;
     this.#stored = stored;
     return true;
+  }
+
+  get project(): LocalProject {
+    return { directory: this.pathOf('.'), hasStoredVariables: this.#hasStoredVariables };
   }
 
   /** Notes that a variable selects the stack or its cluster. False if its only value is in `.env` or stored. */

@@ -6,7 +6,7 @@ import { type Build, IMAGE_CONTEXT, type Recipe } from '../../../shared/stack/bu
 import { reading } from '../command-error.ts';
 
 /** Empty if the context is a URL, or if the file is missing, which Docker reports. */
-function dockerfileOf({ context, dockerfile, dockerfileInline }: Recipe): string {
+export function dockerfileOf({ context, dockerfile, dockerfileInline }: Recipe): string {
   if (dockerfileInline !== undefined) return dockerfileInline;
   if (!isAbsolute(context)) return '';
   const path = dockerfile ?? join(context, 'Dockerfile');
@@ -15,10 +15,18 @@ function dockerfileOf({ context, dockerfile, dockerfileInline }: Recipe): string
   );
 }
 
-function pairOf(text: string): readonly [string, string] {
+export function pairOf(text: string): readonly [string, string] {
   const [name = '', ...rest] = text.split('=');
   return [name, rest.join('=')];
 }
+
+/** The words of each line, after joining continued lines and dropping comments. */
+export const instructionsOf = (dockerfile: string): readonly (readonly string[])[] =>
+  dockerfile
+    .replaceAll(/(?<=^|\n)[ \t]*(?:#.*)?\r?\n/g, '')
+    .replaceAll(/\\[ \t]*\r?\n/g, '')
+    .split('\n')
+    .map((line) => line.trim().split(/\s+/));
 
 /** Longer than any image name. It bounds arguments that repeat each other. */
 const WORD_MAX = 512;
@@ -48,8 +56,7 @@ export function imagesRead(
     const name = expand(word);
     if (name !== '' && !stages.has(name.toLowerCase())) images.push(name);
   };
-  for (const line of dockerfile.replaceAll(/^[ \t]*#.*\r?\n|\\[ \t]*\r?\n/gm, '').split('\n')) {
-    const [instruction = '', ...words] = line.trim().split(/\s+/);
+  for (const [instruction = '', ...words] of instructionsOf(dockerfile)) {
     if (/^ARG$/i.test(instruction)) {
       for (const [name, value] of words.map(pairOf)) {
         values.getOrInsert(name, expand(value));

@@ -7,8 +7,10 @@ import { readText } from '../../../shared/host/files.ts';
 import { parseImageReference } from '../../../shared/model/images/image-reference.ts';
 import { canonicalImage } from '../../../shared/spec/image-names.ts';
 import type { Build, Recipe } from '../../../shared/stack/build.ts';
-import { basesOf } from './base-images.ts';
+import { CommandError } from '../command-error.ts';
+import { basesOf, pairOf } from './base-images.ts';
 import { contextWarning } from './context-warning.ts';
+import { copiedKeys } from './copied-keys.ts';
 import {
   DockerCli,
   DockerError,
@@ -26,7 +28,21 @@ const csv = (...fields: readonly string[]): string =>
 const flag = (name: string, values: string | readonly string[] | undefined): readonly string[] =>
   [values ?? []].flat().map((value) => `--${name}=${value}`);
 
-/** The arguments of `docker build` for a recipe. Values of secrets are in the variables, never in the arguments. */
+/** The variables that steer the Docker CLI, its loader and its helpers. Docker takes a build argument only under its own name. */
+const DOCKER_SETTING = new RegExp(
+  `^(?:${[
+    'PATH|HOME|PWD|TMPDIR|SSH_AUTH_SOCK|GODEBUG|GNUPGHOME|AWS_PROFILE',
+    '(?:HTTPS?|ALL|NO)_PROXY|(?:https?|all|no)_proxy',
+    'DOCKER_(?:HOST|CONTEXT|CONFIG|CERT_PATH|TLS|TLS_VERIFY|API_VERSION|BUILDKIT|DEFAULT_PLATFORM|AUTH_CONFIG|CUSTOM_HEADERS)',
+    '(?:DOCKER_CLI|DOCKER_CONTENT|BUILDX|BUILDKIT|OTEL|SSL_CERT|XDG|DBUS|LD|DYLD|SKEIN_BUILD)_.*',
+  ].join('|')})$`,
+);
+
+/** A script in the place of `docker` would drop a variable whose name is no identifier. */
+const fitsEnvironment = (name: string, value: string): boolean =>
+  /^[A-Za-z_]\w*$/.test(name) && (!DOCKER_SETTING.test(name) || process.env[name] === value);
+
+/** The arguments of `docker build` for a recipe. Other users can read those, so secret values are in the variables (KEYF6). */
 function buildCommand(
   recipe: Recipe,
   tag: string,
@@ -39,13 +55,18 @@ function buildCommand(
     variables[name] = secret.value;
     return csv(`id=${secret.id}`, `env=${name}`);
   });
+  const buildArgs = Array.from(new Map(recipe.args.map(pairOf)), ([name, value]) => {
+    if (!fitsEnvironment(name, value)) return `${name}=${value}`;
+    variables[name] = value;
+    return name;
+  });
   const args = [
     ...flag('tag', tag),
     ...flag('platform', platforms.length === 0 ? [] : platforms.map(platformText).join(',')),
     ...flag('file', recipe.dockerfileInline === undefined ? recipe.dockerfile : '-'),
     ...flag('target', recipe.target),
     ...flag('network', recipe.network),
-    ...flag('build-arg', recipe.args),
+    ...flag('build-arg', buildArgs),
     ...flag('label', recipe.labels),
     ...flag('build-context', recipe.additionalContexts),
     ...flag('secret', secrets),
@@ -83,6 +104,25 @@ export class Builder {
     this.#builds = builds;
     this.docker = new DockerCli(options);
     this.#options = options;
+  }
+
+  /** Comes before the first build. @throws CommandError if one of these images, or of their bases, would contain a key file */
+  async requireNoKeys(builds: readonly Build[], isDryRun = false): Promise<void> {
+    const all = new Set(builds);
+    const usesBuildKit = async (): Promise<boolean> =>
+      isDryRun || explained('build images', () => this.#isBuildx());
+    const lines: string[] = [];
+    for (const build of all) {
+      const bases = basesOf(build, this.#builds);
+      for (const base of bases) all.add(base);
+      lines.push(...(await copiedKeys(build, bases, usesBuildKit)));
+    }
+    if (lines.length > 0) throw new CommandError(lines);
+  }
+
+  /** The legacy builder has no such flag, and always builds in the engine. */
+  async #isBuildx(): Promise<boolean> {
+    return (await (this.#help ??= this.docker.output(['build', '--help']))).includes('--load');
   }
 
   /** One image for each platform, or one for the engine's own if there are none. */
@@ -181,8 +221,7 @@ export class Builder {
       tag,
       platforms,
     );
-    // The legacy builder has no such flag, and always builds in the engine.
-    const isBuildx = (await (this.#help ??= docker.output(['build', '--help']))).includes('--load');
+    const isBuildx = await this.#isBuildx();
     const settings = {
       // Attestations contain the time, so every build would have another digest.
       BUILDX_NO_DEFAULT_ATTESTATIONS: '1',

@@ -3,7 +3,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { join, posix } from 'node:path';
 import type { Recipe } from '../../../shared/stack/build.ts';
 
-type Paths = Pick<Recipe, 'context' | 'dockerfile'>;
+type Paths = Pick<Recipe, 'context' | 'dockerfile'> & Partial<Pick<Recipe, 'dockerfileInline'>>;
 
 const WILDCARDS: Readonly<Record<string, string>> = {
   '**/': '(?:.*/)?',
@@ -12,9 +12,15 @@ const WILDCARDS: Readonly<Record<string, string>> = {
   '?': '[^/]',
 };
 
-export const ignoreFileOf = ({ context, dockerfile }: Paths): string | undefined =>
+export const ignoreFileOf = ({
+  context,
+  dockerfile,
+  dockerfileInline,
+}: Paths): string | undefined =>
   [
-    `${dockerfile ?? join(context, 'Dockerfile')}.dockerignore`,
+    ...(dockerfileInline === undefined
+      ? [`${dockerfile ?? join(context, 'Dockerfile')}.dockerignore`]
+      : []),
     join(context, '.dockerignore'),
   ].find((path) => existsSync(path));
 
@@ -31,15 +37,28 @@ function classOf(members: string): string {
   return `[${source}]`;
 }
 
-function ruleOf(line: string): { readonly pattern: RegExp; readonly excludes: boolean } {
-  const glob = posix.resolve('/', line.replace(/^!\s*/, '')).slice(1);
-  const source = glob.replaceAll(
+/** Matches the paths that the glob names, and everything below them. */
+export function patternOf(glob: string): RegExp {
+  // Before more of a name, `**` stands for whole directories, except in a plain suffix such as `**.log`.
+  const whole = /^\*\*[^*?[\\]*$/.test(glob) ? glob : glob.replaceAll(/\*\*(?=[^/])/g, '**/');
+  const source = whole.replaceAll(
     /\*\*\/?|\[((?:\\.|[^\\\]])+)\]|\\?(.)/gu,
     (token, members: string | undefined, char: string) =>
       members === undefined ? (WILDCARDS[token] ?? RegExp.escape(char)) : classOf(members),
   );
-  return { pattern: new RegExp(`^${source}(?:/|$)`, 'u'), excludes: !line.startsWith('!') };
+  return new RegExp(`^${source}(?:/|$)`, 'u');
 }
+
+function ruleOf(line: string): { readonly pattern: RegExp; readonly excludes: boolean } {
+  const glob = posix.normalize(line.replace(/^!\s*/, '')).replaceAll(/^\/|\/$/g, '');
+  return { pattern: patternOf(glob), excludes: !line.startsWith('!') };
+}
+
+/** The lines of a refusal that say how to exclude these paths. */
+export const ignoreAdvice = (recipe: Paths, paths: readonly string[]): readonly string[] => [
+  `  Add ${paths.length === 1 ? 'this line' : 'these lines'} to the end of ${ignoreFileOf(recipe) ?? join(recipe.context, '.dockerignore')}:`,
+  ...paths.map((path) => `    ${path.replaceAll(/^[#!]|[*?[\\]/g, '\\$&')}`),
+];
 
 /** The last line that matches a path, or a directory above it, decides. */
 export function exclusionTest(recipe: Paths): (path: string) => boolean {

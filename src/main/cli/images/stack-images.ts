@@ -80,6 +80,7 @@ export async function builtSpecs(
     const platforms = images.platformsFor(build, spec);
     return [{ build, spec, stored: stored.get(build.service), platforms }];
   });
+  await images.requireNoKeys(jobs);
   const specs = new Map<string, ServiceSpec>();
   if (showsSummary && jobs.length > 0 && flags['no-build'] !== true && !onlyProcesses(nodes))
     terminal.err(`Building ${namesText(jobs.map(({ build }) => build.key))}\n`);
@@ -172,13 +173,25 @@ class StackImages {
     return common.length === 0 || this.#isPublished(build) ? written : common;
   }
 
+  get #needsNoImage(): boolean {
+    return this.#options.sharesEngine === true
+      ? !this.#nodes.some(hasDockerRuntime)
+      : onlyProcesses(this.#nodes);
+  }
+
+  async requireNoKeys(jobs: readonly Job[]): Promise<void> {
+    const { flags, isDryRun } = this.#options;
+    if (flags['no-build'] === true || this.#needsNoImage) return;
+    await this.#builder.requireNoKeys(
+      jobs.map(({ build }) => build),
+      isDryRun,
+    );
+  }
+
   async specOf(job: Job): Promise<ServiceSpec> {
     const { build, spec, stored, platforms } = job;
     const { terminal, isDryRun = false, sharesEngine = false } = this.#options;
-    const needsNoImage = sharesEngine
-      ? !this.#nodes.some(hasDockerRuntime)
-      : onlyProcesses(this.#nodes);
-    if (needsNoImage) return spec;
+    if (this.#needsNoImage) return spec;
     if (isDryRun) {
       if (stored === undefined) return spec;
       terminal.err(

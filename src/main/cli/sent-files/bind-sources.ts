@@ -23,6 +23,8 @@ export type BindSource = {
   /** On this machine. */
   readonly path: string;
   readonly uses: readonly BindUse[];
+  /** The key files below it, which are never sent. */
+  readonly withheld?: ReadonlySet<string>;
 };
 
 export const placeOf = ({ service, target }: BindUse): string => `${target} in ${service}`;

@@ -34,7 +34,7 @@ export function archivesIn({
 /**
  * None if a node could not unpack them together. A rollback then says what it cannot undo (CHG30).
  * @param local the new archive, with the size of its files
- * @param heldBack the ignored paths that have become production's
+ * @param heldBack the ignored paths that have become production's, or that contain a key file
  */
 export function carriedFrom(
   deployed: StoredArchive | undefined,

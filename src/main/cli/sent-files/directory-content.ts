@@ -24,6 +24,7 @@ import { type LocalArchives, type SentArchive, sendText } from './local-archives
 import { isPlaceholder, MissingSource, type SourceKind, Unsendable } from './local-files.ts';
 import type { LocalTree } from './local-tree.ts';
 import type { StoredBinds } from './stored-binds.ts';
+import { rotationWarnings, withheldDetails } from './withheld-keys.ts';
 
 export type Content = {
   readonly archive?: SentArchive | undefined;
@@ -55,7 +56,7 @@ async function sparedPaths(
   const present = new Set(tree.entries.map(({ path }) => path));
   const absent = [
     ...new Set([...deployed.map(({ path }) => path), ...deletedOnNodes]).difference(present),
-  ];
+  ].filter((path) => tree.source.withheld?.has(path) !== true);
   const ignored = new Set([
     ...((await git?.ignored(absent)) ?? []),
     ...deployed.flatMap(({ path, ignoredAs }) => (ignoredAs === undefined ? [] : path)),
@@ -91,10 +92,13 @@ const hasContent = (entries: readonly ArchiveEntry[], withDirectories: boolean):
     .slice(1)
     .some(({ path, kind }) => (kind === 'directory' ? withDirectories : !isPlaceholder(path)));
 
-const sourceOutlineOf = ({ entries }: LocalTree): Outline =>
+const sourceOutlineOf = ({ entries, source: { withheld = new Set() } }: LocalTree): Outline =>
   outlineOf(entries).map((entry) =>
     entry.path === ''
-      ? { ...entry, about: { spared: [], carried: [], bytes: 0, lacksGit: false } }
+      ? {
+          ...entry,
+          about: { spared: [], carried: [], bytes: 0, lacksGit: false, withheld: [...withheld] },
+        }
       : entry,
   );
 
@@ -157,6 +161,12 @@ function addIgnored(
   );
 }
 
+/** Deleting a key file is no dangerous change. */
+const withoutKeys = (changes: SentChanges, isKey: (path: string) => boolean): SentChanges => ({
+  ...changes,
+  deleted: changes.deleted.filter((path) => !isKey(path)),
+});
+
 async function planContent(
   source: BindSource,
   { stored, archives, git, kind }: Context,
@@ -177,10 +187,18 @@ async function planContent(
   const warnings = addIgnored(tree, held, found?.failures[0], mayWait);
   const { entries } = tree;
   warnings.push(...staleWarnings(tree, found?.changes ?? []), ...heldWarnings(tree, heldNew));
-  const spared = await sparedPaths(tree, git, deployed, pathsIn(found?.changes ?? [], 'deleted'));
+  const isKey = (path: string): boolean => source.withheld?.has(path) === true;
+  const deletedOnNodes = pathsIn(found?.changes ?? [], 'deleted');
+  const spared = await sparedPaths(tree, git, deployed, deletedOnNodes);
   const isSent = stored.hasArchive(source) || hasContent(entries, stored.isWhole(source));
   const archive = isSent
-    ? archives.archiveOf(tree, { spared, heldBack: held, lacksGit, hasIgnores: git !== undefined })
+    ? archives.archiveOf(tree, {
+        spared,
+        heldBack: held,
+        lacksGit,
+        hasIgnores: git !== undefined,
+        mustBeNew: deletedOnNodes.some(isKey),
+      })
     : undefined;
   const preview = archive && (await stored.preview(source, archive.outline, []));
   for (const path of pathsIn(preview?.changes ?? [], 'heldBack')) held.add(path);
@@ -191,6 +209,7 @@ async function planContent(
       : []),
   ];
   if (archive === undefined || preview === undefined) return { omissions, warnings };
+  warnings.push(...rotationWarnings(source, stored, pathsIn(preview.changes, 'deleted')));
   const sent = new Set(entries.flatMap(({ ignoredAs }) => ignoredAs ?? [])).difference(held);
   const leftovers = [...pathsIn(preview.changes, 'leftovers'), ...spared].filter((path) =>
     isBelowAny(path, sent),
@@ -201,6 +220,7 @@ async function planContent(
     ...(sent.size > 0
       ? [`send what Git ignores, until a container writes there: ${listed(tree, sent)}`]
       : []),
+    ...withheldDetails(source),
     ...sentFileDetails(preview.changes),
     ...(needsAnyUser(source) && deployed.length === 0 && hasContent(entries, false)
       ? [FOR_ANY_USER]
@@ -208,9 +228,10 @@ async function planContent(
   ];
   const { name, uses } = source;
   const directory = { name, service: uses[0]?.service ?? '', volume: stored.volumeOf(source) };
+  const changes = preview.changes.map((each) => withoutKeys(each, isKey));
   const dangers = [
-    ...sentFileDangers({ ...directory, lacksGit: git === undefined }, preview),
-    ...(git ? await incompleteCheckout(source, git, pathsIn(preview.changes, 'deleted')) : []),
+    ...sentFileDangers({ ...directory, lacksGit: git === undefined }, { ...preview, changes }),
+    ...(git ? await incompleteCheckout(source, git, pathsIn(changes, 'deleted')) : []),
   ];
   return { archive, details, omissions, warnings, dangers };
 }

@@ -71,12 +71,9 @@ async function open(t: TestContext) {
       write('compose.yaml', text);
       const terminal = new FakeTerminal();
       const files = { 'compose-file': [pathOf('compose.yaml')], profile: [], strict: false };
-      const written = await desiredStack('shop', files, terminal, {
-        cluster: () => assert.fail(),
-        fetch: 'always',
-      });
       const flags = { prune: false, 'resolve-image': 'never', 'dry-run': false, isRemote } as const;
       return withCluster(socket.path, async (cluster) => {
+        const written = await desiredStack('shop', files, terminal, { cluster, fetch: 'always' });
         const limited = await limitedTo(cluster, written, only);
         const { plan } = await planStack(cluster, limited, flags, terminal);
         reportDangers(plan, {}, terminal);
@@ -729,3 +726,39 @@ for (const source of ['./app.db', './data']) {
     assert.deepEqual(stored(), first);
   });
 }
+
+test('[KEYF4] [KEYF5] a read-only directory loses its keys, also behind a link, but a mount can name one', async (t) => {
+  const { deploy, write, files, archives, pathOf } = await open(t);
+  const text = stackWith({ web: ['./site:/www:ro'], mail: ['./site/key:/key:ro'] });
+  write('site/key', 'hush');
+  write('site/page', 'home');
+  await deploy(text);
+  write(
+    'cluster.yaml',
+    'servers: { "ssh://a.test": {} }\nalerts: { a: { url: { file: site/key } } }',
+  );
+  assert.match(await deploy(text), /Rotate[^]*leave out the secrets in key\n {4}delete key\n/);
+  assert.deepEqual(Object.keys(files('web')), ['/www/page']);
+  assert.match(files('mail')['/key'] ?? '', /hush$/);
+  assert.equal(await deploy(text), UP_TO_DATE);
+  fs.symlinkSync('key', pathOf('site/link'));
+  await deploy(text);
+  assert.deepEqual(archives('web')['/www']?.slice(1), ['link link 777 key', 'page file 644 home']);
+});
+
+test('[KEYF4] with stored variables, a directory with .env is refused until that is ignored or covered', async (t) => {
+  const { deploy, write, files, socketPath } = await open(t);
+  await withCluster(socketPath, (cluster) =>
+    cluster.variables.SetVariables({ stack: 'shop', variables: [{ name: 'A', value: '1' }] }),
+  );
+  const top = { 'x-skein': { variables: 'cluster' } };
+  const text = stackWith({ web: ['.:/www:ro'] }, top);
+  write('.env', 'PASSWORD=hush');
+  write('app.env', 'DEBUG=0');
+  await assert.rejects(deploy(text), /cannot send \. .* secrets in \.env[^]*ignore:\n {4}\.env\n/);
+  await deploy(stackWith({ web: ['.:/www:ro', './app.env:/www/.env:ro'] }, top));
+  assert.match(files('web')['/www/.env'] ?? '', /DEBUG=0$/);
+  write('.dockerignore', '.env');
+  assert.match(await deploy(text), /leave out the secrets in \.env/);
+  assert.equal(files('web')['/www/.env'], undefined);
+});

@@ -12,7 +12,7 @@ import { containerOf, withContainer, withPlacement } from '../../../shared/spec/
 import type { DesiredPayload } from '../../../shared/stack/cluster-file.ts';
 import type { MountOptions } from '../../../shared/stack/compose/mount-options.ts';
 import { looksLikeFile } from '../../../shared/model/data/host-paths.ts';
-import type { RelativeBinds } from '../../../shared/stack/outside.ts';
+import type { LocalProject, RelativeBinds } from '../../../shared/stack/outside.ts';
 import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import { type Mount, MountType } from '../../../shared/wire/gen/types.ts';
 import { CommandError } from '../command-error.ts';
@@ -45,6 +45,7 @@ import {
 import { withNestedMounts } from './nested-sources.ts';
 import {
   isCovered,
+  isLeftOut,
   payloadsOf,
   privateFileOptions,
   type Replacement,
@@ -53,6 +54,7 @@ import {
 import { holdsState, SingleFile, waysForDatabase } from './single-files.ts';
 import { SmallDirectory } from './small-directories.ts';
 import { StoredBinds } from './stored-binds.ts';
+import { rotationWarnings, withheldDetails, withheldIn } from './withheld-keys.ts';
 import { OWNER_LABEL } from '../../../shared/model/data/mount-labels.ts';
 
 export type PlannedBinds<T> = {
@@ -63,12 +65,17 @@ export type PlannedBinds<T> = {
   readonly describe: (changes: readonly Change[]) => readonly Change[];
 };
 
+type Written = DesiredStack & {
+  readonly relativeBinds: RelativeBinds;
+  readonly project: LocalProject;
+};
+
 /**
  * On a manager's own host a relative path is a path of that host, unless it has become a volume before.
  *
  * @throws CommandError with every source that can be neither sent nor replaced by a volume
  */
-export async function planBinds<T extends DesiredStack & { readonly relativeBinds: RelativeBinds }>(
+export async function planBinds<T extends Written>(
   cluster: Cluster,
   written: T,
   isRemote: boolean,
@@ -84,7 +91,7 @@ export async function planBinds<T extends DesiredStack & { readonly relativeBind
   const sources = bindSources([...services, ...pending], relativeBinds).filter(({ uses }) =>
     uses.some(({ spec }) => !pending.includes(spec)),
   );
-  const binds = new Binds(stored);
+  const binds = new Binds(stored, written.project);
   for (const source of sources.filter(isReplaced)) await binds.decide(source, sources, isRemote);
   if (binds.refusals.length > 0) throw new CommandError(binds.refusals);
   if (
@@ -145,13 +152,15 @@ class Binds {
   readonly mountOptions: MountOptions[] = [];
   readonly #stack: string;
   readonly #stored: StoredBinds;
+  readonly #project: LocalProject;
   readonly #archives: LocalArchives;
   readonly #files = new LocalFiles();
   readonly #replacements = new Map<Mount, Replacement>();
   readonly #decisions: Decision[] = [];
   readonly #asVolume = new Set<BindSource>();
 
-  constructor(stored: StoredBinds) {
+  constructor(stored: StoredBinds, project: LocalProject) {
+    this.#project = project;
     this.#stack = stored.stack;
     this.#stored = stored;
     this.#archives = new LocalArchives(stored);
@@ -172,9 +181,8 @@ class Binds {
         this.dangers.push(...(await hiddenFileDangers(source, all, this.#stored)));
       }
       const { uses } = source;
-      const isLeftOut = (path: string): boolean =>
-        isPlaceholder(path) || uses.every((use) => isCovered(use, path));
-      this.dangers.push(...(await unfetchedFiles(source, uses[0]?.service ?? '', isLeftOut)));
+      const isUnused = (path: string): boolean => isPlaceholder(path) || isLeftOut(source, path);
+      this.dangers.push(...(await unfetchedFiles(source, uses[0]?.service ?? '', isUnused)));
     } catch (error) {
       if (!(error instanceof Unsendable)) throw error;
       this.refusals.push(
@@ -193,8 +201,16 @@ class Binds {
       looksLikeFile(name) ||
       (!isWritten && EXTENSION.test(name));
     if (kind === 'missing' && !exists && isExpected) throw new MissingSource();
-    if (!exists && !isWritten) await this.#sendDirectory(source, kind);
-    else if (this.#keepsData(source)) await this.#useVolume(source, kind);
+    const { paths, refusal } = await withheldIn(source, this.#project, this.#stored);
+    this.refusals.push(...refusal);
+    const sent = { ...source, withheld: paths };
+    if (!exists && !isWritten) {
+      await this.#sendDirectory(sent, kind);
+      this.warnings.push(...rotationWarnings(sent, this.#stored));
+    } else if (this.#keepsData(source)) {
+      await this.#useVolume(sent, kind);
+      this.#asVolume.add(source);
+    }
   }
 
   /** Refuses the source if a service has been writing to other storage at its target. Returns whether none has. */
@@ -223,7 +239,6 @@ class Binds {
     for (const payload of payloads) this.payloads.set(payload.name, payload);
     for (const [mount, replacement] of volume.replacements)
       this.#replacements.set(mount, replacement);
-    this.#asVolume.add(source);
     this.warnings.push(...volume.warnings);
     this.dangers.push(...volume.dangers);
     this.shared.push(...volume.modes);
@@ -255,22 +270,20 @@ class Binds {
     source: BindSource,
     kind: SourceKind,
   ): { readonly entries: readonly LocalEntry[]; readonly archive?: SentArchive } {
-    const { name, path, uses } = source;
     if (kind === 'missing') return { entries: [{ path: '' }] };
     try {
-      const isHidden = (below: string): boolean => uses.every((use) => isCovered(use, below));
-      return { entries: this.#files.read(path, name, isHidden) };
+      return { entries: this.#files.read(source, (below) => isLeftOut(source, below)) };
     } catch (error) {
       if (!(error instanceof NeedsArchive)) throw error;
     }
-    const archive = this.#archives.pack(source, uses.some(isWriter));
+    const archive = this.#archives.pack(source, source.uses.some(isWriter));
     this.#requireNodes(source);
     const files = archive.entries.filter((entry) => entry.kind !== 'directory');
     return { entries: files.map((file) => ({ path: file.path, file })), archive };
   }
 
   async #sendDirectory(source: BindSource, kind: SourceKind): Promise<void> {
-    const deleted = this.#send(source, kind);
+    const deleted = this.#send(source, kind).filter((path) => source.withheld?.has(path) !== true);
     if (deleted.length === 0) return;
     const git = await GitIgnores.of(source);
     if (git !== undefined) this.dangers.push(...(await incompleteCheckout(source, git, deleted)));
@@ -318,6 +331,7 @@ class Binds {
         (kind === 'missing'
           ? 'use an empty directory: it is missing on this machine'
           : sendText(archive ?? { entries: files, skipped: [] })),
+      ...withheldDetails(source),
       ...sentFileDetails(changes),
       ...(single && plain.length === 0 ? single.details : []),
       ...uses.map((use) =>

@@ -104,6 +104,11 @@ function changesBetween(deployed: Outline, wanted: Outline) {
   };
 }
 
+const ignoredPathsWith = (files: readonly string[], outline: Outline): ReadonlySet<string> =>
+  new Set(
+    outline.flatMap(({ path, ignoredAs }) => (files.includes(path) ? (ignoredAs ?? []) : [])),
+  );
+
 const bytesOf = (parts: readonly Pick<Part, 'data'>[]): number =>
   parts.reduce((sum, { data }) => sum + data.length, 0);
 
@@ -114,6 +119,8 @@ type Omitted = {
   readonly lacksGit?: boolean;
   /** Git says which paths are ignored. */
   readonly hasIgnores?: boolean;
+  /** A node has a key file that no deployed archive deletes. */
+  readonly mustBeNew?: boolean;
 };
 
 /** Packs the sources of one stack. A source that is refused takes nothing of the limits. */
@@ -150,7 +157,7 @@ export class LocalArchives {
    */
   archiveOf(
     tree: LocalTree,
-    { spared = [], heldBack = new Set(), lacksGit = false, hasIgnores = false }: Omitted,
+    { spared = [], heldBack = new Set(), lacksGit = false, hasIgnores, mustBeNew }: Omitted,
   ): SentArchive & { readonly outline: Outline } {
     const { source, entries, skipped } = tree;
     const [deployed, local] = [this.#stored.archives.of(source), outlineOf(entries)];
@@ -161,7 +168,7 @@ export class LocalArchives {
         (packedMsOf(outline) ?? 0) >= (times[0] ?? 0) &&
         suffices(outline, withAccess(source, local, outline), new Set(spared)),
     );
-    if (same !== undefined) {
+    if (same !== undefined && mustBeNew !== true) {
       this.#take(
         tree,
         (archivesIn(same)[0]?.partBytes ?? []).reduce((sum, bytes) => sum + bytes, 0),
@@ -176,7 +183,9 @@ export class LocalArchives {
     }
     const { uid, gid } = originAt(source);
     const [last] = deployed;
-    const earlier = carriedFrom(last, { outline: local, bytes: bytesOf(entries) }, heldBack);
+    const withheld = [...(source.withheld ?? [])].toSorted();
+    const uncarried = heldBack.union(ignoredPathsWith(withheld, last?.outline ?? []));
+    const earlier = carriedFrom(last, { outline: local, bytes: bytesOf(entries) }, uncarried);
     const carried = earlier.map(({ paths, parts, bytes }) => ({ paths, parts, bytes }));
     const packedMs = Math.max(Date.now(), ...times.map((ms) => ms + 1));
     const about = {
@@ -184,7 +193,8 @@ export class LocalArchives {
       carried,
       bytes: bytesOf(entries),
       lacksGit,
-      ...(hasIgnores && { packedMs }),
+      ...(hasIgnores === true && { packedMs }),
+      ...(withheld.length > 0 && { withheld }),
     };
     const completed = (list: readonly ArchiveEntry[]): readonly ArchiveEntry[] =>
       withAccess(source, list, last?.outline ?? []).map((entry) =>

@@ -1,7 +1,8 @@
 /** Reads the source of a relative bind mount on this machine. */
 import { existsSync, readdirSync, readFileSync, realpathSync, type Stats, statSync } from 'node:fs';
-import { join, posix, sep } from 'node:path';
+import { join, posix, relative, sep } from 'node:path';
 import { codeOf, whyOf } from '../../../shared/kit/why.ts';
+import type { BindSource } from './bind-sources.ts';
 
 /** A file is stored as one secret and mounted by itself. The first two limits are for a whole stack. More goes into archives. */
 const LIMITS = { entries: 250, totalBytes: 2 * 2 ** 20, fileBytes: 511_999 } as const;
@@ -76,18 +77,21 @@ export class LocalFiles {
    * A link is read as what it points to. One that leads out of a directory must stay a link, because a bind mount
    * would not expose that file either.
    *
-   * @param name the source in messages
-   * @param isHidden whether other mounts cover this path below the source
+   * @param isHidden whether this path below the source is left out
    * @throws Unsendable, NeedsArchive
    */
-  read(source: string, name: string, isHidden: (path: string) => boolean): readonly LocalEntry[] {
+  read(
+    { path: source, name, withheld }: BindSource,
+    isHidden: (path: string) => boolean,
+  ): readonly LocalEntry[] {
     const root = reading(name, () => realpathSync(source));
     const walk = (path: string, parents: readonly string[]): readonly LocalEntry[] => {
       const shown = path === '' ? name : `${name}/${path}`;
       if (!existsSync(join(root, path))) throw new NeedsArchive();
       const real = reading(shown, () => realpathSync(join(root, path)));
       const leadsOut = real !== root && !real.startsWith(root + sep);
-      if (leadsOut || parents.includes(real)) throw new NeedsArchive();
+      const leadsToKey = withheld?.has(relative(root, real)) === true;
+      if (leadsOut || leadsToKey || parents.includes(real)) throw new NeedsArchive();
       const stats = reading(shown, () => statSync(real));
       if (path !== '' && isChannel(stats)) throw new NeedsArchive();
       if (!stats.isDirectory()) return [{ path, file: this.#file(real, shown, stats) }];

@@ -16,7 +16,7 @@ import { type GitIgnores, probeOf } from './git-ignores.ts';
 import { HAS_OWNERS } from './local-access.ts';
 import { programOfDirectory, programOfFile } from './local-data.ts';
 import { isChannel, NEVER_SENT, reading, Unsendable } from './local-files.ts';
-import { isCovered } from './sent-files.ts';
+import { isLeftOut } from './sent-files.ts';
 
 const NOTHING = new Uint8Array(0);
 
@@ -102,7 +102,7 @@ export class LocalTree {
   /** Whether this machine has a readable file with another digest at the path. */
   differsAt(path: string, digest: string): boolean {
     const at = join(this.source.path, path);
-    if (this.source.uses.every((use) => isCovered(use, path))) return false;
+    if (isLeftOut(this.source, path)) return false;
     try {
       const stats = fs.lstatSync(at);
       if (!isEntryPath(path) || !stats.isFile() || stats.size > ARCHIVE_LIMITS.bytes) return false;
@@ -187,7 +187,7 @@ export class LocalTree {
       .map(String)
       .filter((name) => !NEVER_SENT.has(name) && name !== STATE_DIRECTORY)
       .map((name) => posix.join(path, name))
-      .filter((child) => !this.source.uses.every((use) => isCovered(use, child)));
+      .filter((child) => !isLeftOut(this.source, child));
   }
 
   /** The source's own owner differs between machines. Any other one has been chosen, and is sent. */

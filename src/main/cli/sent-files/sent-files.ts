@@ -67,6 +67,10 @@ export function payloadsOf(
   });
 }
 
+/** Whether no service gets this path below the source. */
+export const isLeftOut = ({ uses, withheld }: BindSource, path: string): boolean =>
+  withheld?.has(path) === true || uses.every((use) => isCovered(use, path));
+
 /** Whether another mount, secret or config of the service covers this path below the source. */
 export function isCovered({ spec, target }: BindUse, path: string): boolean {
   const { mounts, secrets, configs } = containerOf(spec);

@@ -170,6 +170,24 @@ export class StoredBinds {
     });
   }
 
+  /** Whether a service has this file below the source, in an archive or by itself. */
+  hasSent(source: BindSource, below: string): boolean {
+    const isSent = ({ name, service, target }: StoredFile): boolean =>
+      name === `${source.name}/${below}` &&
+      source.uses.some(
+        (use) =>
+          use.service === service &&
+          isWithin(target, use.target) &&
+          !isCovered(use, target.slice(use.target.length)),
+      );
+    return (
+      this.files.some(isSent) ||
+      this.archives
+        .of(source)
+        .some(({ outline }) => outline.some(({ path, kind }) => path === below && kind === 'file'))
+    );
+  }
+
   mountsOfService(service: string): readonly Mount[] {
     return this.#containers.get(service)?.mounts ?? [];
   }

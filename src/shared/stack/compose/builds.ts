@@ -111,6 +111,7 @@ export function takeBuilds(
       ...(platform !== undefined && { platform }),
       ...(isOptional && { unlessPulled: { notes: problemLines(diagnostics.notes) } }),
       ...read,
+      project: reading.outside.project,
     });
     for (const source of secretsOf(entry.value)) buildSecrets.add(source);
     const others = without(

@@ -17,6 +17,7 @@ case $1 in
   version) case $2 in *json*) echo '{}';; *) echo linux/amd64;; esac;;
   build)
     echo "input: $(cat) $SKEIN_BUILD_SECRET_0" >> calls
+    env | sed 's/^/env: /' >> calls
     [ -f "next-$arch" ] || { cat failure >&2; exit 1; }
     cat progress
     echo "with: $BUILDX_BUILDER" >> calls

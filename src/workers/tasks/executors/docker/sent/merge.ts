@@ -82,6 +82,7 @@ export class Merge {
       ),
     );
     const spared = held.union(new Set(outline[0]?.about?.spared));
+    const withheld = new Set(outline[0]?.about?.withheld);
     const undone = new Set(
       [...addedAfter(outline, before)].flatMap(([path, ignoredAs]) =>
         heldBack.has(ignoredAs) ? [] : path,
@@ -105,6 +106,7 @@ export class Merge {
         });
       else if (
         old !== undefined &&
+        !withheld.has(path) &&
         (undone.has(path) ? spared.has(path) : old.isSpared || isBelowAny(path, spared))
       )
         this.after.set(path, { ...old, isSpared: true });

@@ -1,0 +1,103 @@
+/** Finds the files that must reach no image and no sent directory: the cluster's keys, and a replaced `.env` (KEYF1, KEYF2). */
+import { existsSync, globSync, readFileSync, realpathSync, statSync } from 'node:fs';
+import { basename, dirname, join, relative, resolve } from 'node:path';
+import { looseTextOf } from '../../../shared/kit/text-encoding.ts';
+import { isComposeSetting } from '../../../shared/model/variables.ts';
+import { entriesOf } from '../../../shared/stack/compose/trees.ts';
+import type { LocalProject } from '../../../shared/stack/outside.ts';
+import { problemLines } from '../../../shared/stack/problems.ts';
+import { rawVariablesOf } from '../../../shared/stack/source/env-file.ts';
+import type { Tree } from '../../../shared/stack/source/tree.ts';
+import { treeOf } from '../../../shared/stack/source/yaml.ts';
+import { reference } from '../cluster-file/secrets.ts';
+import { CommandError, reading } from '../command-error.ts';
+import { listFromGit } from '../git.ts';
+
+export type KeyFile = {
+  /** Without symbolic links. The file may be missing, as in a fresh clone. */
+  readonly path: string;
+  readonly isDotEnv: boolean;
+};
+
+/** The keys of a cluster file under which `file` names no secret. */
+const PUBLIC_KEYS: ReadonlySet<string> = new Set(['acme_ca', 'cacert', 'cert', 'ssh_key']);
+
+/** Resolves the symbolic links in as much of the path as exists. */
+export const realPathOf = (path: string): string =>
+  existsSync(path) ? realpathSync.native(path) : join(realPathOf(dirname(path)), basename(path));
+
+/** Undefined unless the file lies inside the directory. */
+export function pathBelow(directory: string, { path }: KeyFile): string | undefined {
+  const below = relative(realPathOf(directory), path);
+  return ['', '..'].includes(below.split('/')[0] ?? '') ? undefined : below;
+}
+
+/** Undefined unless the path leads to a regular file. @throws CommandError */
+export const contentIfFile = (path: string): Buffer | undefined =>
+  reading(path, () =>
+    existsSync(path) && statSync(path).isFile() ? readFileSync(path) : undefined,
+  );
+
+const upFrom = (path: string): readonly string[] =>
+  dirname(path) === path ? [path] : [path, ...upFrom(dirname(path))];
+
+const clusterFilesNear = (directory: string): readonly string[] =>
+  [...upFrom(directory), ...globSync(['*', '.*'], { cwd: directory })].flatMap((each) =>
+    ['cluster.yaml', 'cluster.yml'].map((name) => resolve(directory, each, name)),
+  );
+
+/** It reads the tree without the schema, so a file for another version, or with a wrong key, still names its secrets. */
+function secretsIn(tree: Tree, name: string): readonly string[] {
+  const entries = entriesOf(tree);
+  if (entries.get('file')?.value.kind !== 'text') {
+    return [
+      ...(tree.kind === 'list' ? tree.items : []).flatMap((item) => secretsIn(item, name)),
+      ...[...entries].flatMap(([key, { value }]) => secretsIn(value, key)),
+    ];
+  }
+  const found = reference.read(tree, { name, place: tree.place, problems: [] });
+  return found === undefined || PUBLIC_KEYS.has(name) ? [] : [found.source];
+}
+
+/** @throws CommandError if the file cannot be read, or is no valid YAML */
+function secretsOf(path: string): readonly string[] {
+  const text = looseTextOf(contentIfFile(path) ?? new Uint8Array());
+  // Kubernetes tools and `skein up` have files of the same name.
+  if (!/\bservers["']?\s*:/.test(text) || !text.includes('ssh://')) return [];
+  const { tree, isBroken, problems } = treeOf(text, path);
+  if (isBroken) {
+    throw new CommandError([
+      `cannot tell which files are the cluster's keys: ${path} is invalid; correct it`,
+      ...problemLines(problems),
+    ]);
+  }
+  return [...entriesOf(tree)].flatMap(([key, { value }]) =>
+    key === 'servers' ? [] : secretsIn(value, key),
+  );
+}
+
+async function replacedDotEnv(project: LocalProject): Promise<readonly KeyFile[]> {
+  if (!project.hasStoredVariables) return [];
+  const path = realPathOf(join(project.directory, '.env'));
+  if (existsSync(path)) {
+    // A Python environment may have this name, and Compose's own settings are no secrets.
+    const text = looseTextOf(contentIfFile(path) ?? new Uint8Array());
+    if ([...rawVariablesOf(text, () => undefined).keys()].every(isComposeSetting)) return [];
+    const tracked = ['--literal-pathspecs', 'ls-files', '-z', '--', basename(path)];
+    if ((await listFromGit(dirname(path), tracked)).length > 0) return [];
+  }
+  return [{ path, isDotEnv: true }];
+}
+
+/** @param directory the one that is built or sent @throws CommandError */
+export async function keyFilesOf(
+  project: LocalProject,
+  directory: string,
+): Promise<readonly KeyFile[]> {
+  const clusterFiles = new Set([project.directory, directory].flatMap(clusterFilesNear));
+  const keys = new Set([...clusterFiles].flatMap(secretsOf).map(realPathOf));
+  return [
+    ...Array.from(keys, (path) => ({ path, isDotEnv: false })),
+    ...(await replacedDotEnv(project)).filter(({ path }) => !keys.has(path)),
+  ];
+}

@@ -1,0 +1,92 @@
+/** Keeps key files out of a sent directory, and finds those that an earlier deploy has sent (KEYF4, KEYF5). */
+import { existsSync, statSync } from 'node:fs';
+import { join } from 'node:path';
+import { pathsText } from '../../../shared/client/consequences/sent-files.ts';
+import { dataDigestOf } from '../../../shared/host/file-archive.ts';
+import { bytesEqual } from '../../../shared/kit/deep-equal.ts';
+import type { LocalProject } from '../../../shared/stack/outside.ts';
+import { exclusionTest, ignoreAdvice } from '../images/dockerignore.ts';
+import { contentIfFile, type KeyFile, keyFilesOf, pathBelow } from '../key-files/key-files.ts';
+import type { BindSource } from './bind-sources.ts';
+import { reading } from './local-files.ts';
+import { isCovered } from './sent-files.ts';
+import type { StoredBinds } from './stored-binds.ts';
+
+type Withheld = {
+  /** Below the source. They need not exist on this machine. */
+  readonly paths: ReadonlySet<string>;
+  readonly refusal: readonly string[];
+};
+
+/** The deployed files that this machine lacks, and that have the content of a key, which has moved since. */
+function movedKeys(source: BindSource, keys: readonly KeyFile[], stored: StoredBinds): string[] {
+  const absent = stored.archives
+    .of(source)
+    .flatMap(({ outline }) => outline)
+    .filter(({ kind, path }) => kind === 'file' && !existsSync(join(source.path, path)));
+  if (absent.length === 0) return [];
+  const digests = keys
+    .flatMap(({ path, isDotEnv }) => (isDotEnv ? [] : (contentIfFile(path) ?? [])))
+    .flatMap((data) => (data.length === 0 ? [] : [dataDigestOf(data)]));
+  return absent.flatMap(({ path, data }) =>
+    digests.some((it) => bytesEqual(it, data)) ? path : [],
+  );
+}
+
+/** @throws Unsendable, CommandError */
+export async function withheldIn(
+  source: BindSource,
+  project: LocalProject,
+  stored: StoredBinds,
+): Promise<Withheld> {
+  const { name, path, uses } = source;
+  if (reading(name, () => statSync(path, { throwIfNoEntry: false }))?.isDirectory() === false)
+    return { paths: new Set(), refusal: [] };
+  const keys = await keyFilesOf(project, path);
+  const paths = new Set([
+    ...keys.flatMap((key) => pathBelow(path, key) ?? []),
+    ...movedKeys(source, keys, stored),
+  ]);
+  const rules = { context: project.directory, dockerfile: undefined, dockerfileInline: '' };
+  const refusal = keys.flatMap((key) => {
+    const below = key.isDotEnv ? pathBelow(path, key) : undefined;
+    if (below === undefined || uses.every((use) => isCovered(use, below))) return [];
+    const line = pathBelow(project.directory, key) ?? '.env';
+    const isPresent = existsSync(key.path) || stored.hasSent(source, below);
+    if (!isPresent || exclusionTest(rules)(line)) return [];
+    return [
+      `cannot send ${name} to the cluster: it contains the secrets in ${below}, which the stored variables replace`,
+      ...ignoreAdvice(rules, [line]),
+      '  A program that reads the file needs "env_file: .env" instead',
+    ];
+  });
+  return { paths, refusal };
+}
+
+export function withheldDetails({ path, withheld = new Set() }: BindSource): readonly string[] {
+  const present = [...withheld].filter((below) => existsSync(join(path, below)));
+  return present.length === 0 ? [] : [`leave out the secrets in ${pathsText(present.toSorted())}`];
+}
+
+/** @param deleted for a volume: the paths that its node will delete */
+export function rotationWarnings(
+  source: BindSource,
+  stored: StoredBinds,
+  deleted?: readonly string[],
+): readonly string[] {
+  const sent = [...(source.withheld ?? [])]
+    .filter((below) => stored.hasSent(source, below) || deleted?.includes(below) === true)
+    .toSorted();
+  if (sent.length === 0) return [];
+  const staying = sent.filter((below) => deleted?.includes(below) === false);
+  return [
+    `an earlier deploy sent the secrets in ${pathsText(sent)} with ${source.name}. Rotate them: the services ` +
+      'could read and serve them, and a rollback to an earlier release sends them again',
+    ...(staying.length === 0
+      ? []
+      : [
+          `volume ${stored.volumeOf(source)} may keep ${pathsText(staying)}, because a container has changed the ` +
+            'file, or the node is down or needs an upgrade. Delete it with "skein exec"',
+        ]),
+  ];
+}
