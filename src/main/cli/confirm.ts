@@ -71,14 +71,16 @@ export function reportDangers(plan: Plan, flags: DangerFlags, terminal: Terminal
 export const isPlainScript = (flags: DangerFlags): boolean =>
   !canAsk() && flags['refuse-dangerous'] !== true;
 
+export const needsYes = (flags: DangerFlags): boolean => flags.yes !== true && isPlainScript(flags);
+
 /**
  * A script is refused where a person would be asked (CHG21). Compose starts stopped services too, so that only warns.
  *
  * @throws CommandError with the dangers that need --yes
  */
-function refuseScript({ dangers = [] }: Plan, flags: DangerFlags): void {
+export function refuseScript({ dangers = [] }: Plan, flags: DangerFlags): void {
   const refused = dangers.filter(({ code }) => code !== 'started');
-  if (refused.length === 0 || flags.yes === true || !isPlainScript(flags)) return;
+  if (refused.length === 0 || !needsYes(flags)) return;
   throw new CommandError([
     `cannot apply the plan: it has ${countText(refused)}, and there is no terminal to ask; nothing was changed`,
     ...refused.map(({ text }) => `  ${text}`),

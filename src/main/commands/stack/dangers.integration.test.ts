@@ -231,7 +231,7 @@ longTest('[CHG21] a terminal is asked, and the lock outlasts the question', { sk
   assert.equal(await allowOf('asked_web'), undefined);
 });
 
-test('[CHG31] [REM33] a build needs the files of its context, and a repository that Git can read', async () => {
+test('[CHG31] [CHG43] [REM33] a build needs the files of its context, and a repository that Git can read', async () => {
   await using project = await openProject(socket);
   const git = (...args: string[]) => execFileSync('git', args, { cwd: project.path });
   const deploy = (...flags: string[]) =>
@@ -247,6 +247,10 @@ test('[CHG31] [REM33] a build needs the files of its context, and a repository t
     await project.write('.dockerignore', lines);
     assert.match((await deploy()).stderr, /sparse checkout: docs\/a\.txt/, lines);
   }
+  using docker = new FakeDocker(directory.path);
+  const refused = project.deploy('services: { web: { build: . } }', 'sparse');
+  await assert.rejects(refused, /sparse checkout: docs\/a\.txt[^]*--yes/);
+  assert.deepEqual(docker.takeCalls(/build/), []);
   for (const lines of ['/docs/\r\n', '**/*.txt', '[a-d]oc?']) {
     await project.write('.dockerignore', lines);
     await deploy('--refuse-dangerous');
