@@ -36,7 +36,7 @@ import { TaskFiles } from '../src/workers/tasks/executors/task-files.ts';
 const SQLITE = 'SQLite format 3\0';
 const MOUNT = { volumes: ['./f:/f'] };
 
-async function open(t: TestContext, { refusesDangers = true } = {}) {
+async function open(t: TestContext) {
   const root = fs.mkdtempSync(join(tmpdir(), 'skein-files-'));
   const socket = await openControlSocket({ nodes: [Node.create({ id: 'a' })] });
   t.after(async () => {
@@ -80,7 +80,7 @@ async function open(t: TestContext, { refusesDangers = true } = {}) {
       } as const;
       return withCluster(socket.path, async (cluster) => {
         const { plan } = await planStack(cluster, written, flags, terminal);
-        reportDangers(plan, { 'refuse-dangerous': refusesDangers }, terminal);
+        reportDangers(plan, { 'refuse-dangerous': true }, terminal);
         await apply(cluster, plan);
         return terminal.stderr + planOf(plan.changes);
       });
@@ -276,7 +276,7 @@ for (const source of Object.values(SOURCES)
 }
 
 test('[BIND19] the plan says that a database ignores start-first, and so do one-off commands', async (t) => {
-  const { checkout, service, store } = await open(t, { refusesDangers: false });
+  const { checkout, service, store } = await open(t);
   const deploy = { update_config: { order: 'start-first' } };
   const plan = await checkout(FILES).deploy({ volumes: ['./app.db:/data'], deploy });
   assert.match(plan, /its old task will stop first/);
