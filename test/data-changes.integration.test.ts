@@ -333,7 +333,11 @@ const DRIVERS: Readonly<Record<Client, Driver>> = {
   command: ({ command }, cell, warn) => command && typed(command(cell), warn),
   deploy: ({ file, prunes }, cell, warn) =>
     file &&
-    typed(['stack:deploy', ...DEPLOY_FLAGS, ...(prunes ? ['--prune'] : []), 's'], warn, file(cell)),
+    typed(
+      ['stack:deploy', ...DEPLOY_FLAGS, '--yes', ...(prunes ? ['--prune'] : []), 's'],
+      warn,
+      file(cell),
+    ),
   console: ({ action }, { api }, warn) =>
     action &&
     checkAction(api, action).then(({ warnings }) => {

@@ -189,7 +189,7 @@ describe('the check of a change', () => {
     };
     for (const source of [...Object.keys(volumes), '/srv/d']) {
       const writer = db([`${source}:/d`]);
-      await deployFile({ services: { old: writer, updated: db([]) }, volumes });
+      await deployFile({ services: { old: writer, updated: db([]) }, volumes }, 's', '--yes');
       for (const name of ['created', 'updated']) {
         const desired = stackOfFile({ services: { [name]: writer }, volumes });
         const [first] = (await planDeploy(cluster, desired, { prune: true })).steps;

@@ -416,7 +416,7 @@ async function addSentFiles(a: StoredHost): Promise<void> {
     skein exec sent_web -- sh -c 'for file in /settings/site /settings/seed.json /acme.json /created/row; do echo written >$file; done'
     ls a/state/worker/files/*/file.writers a/state/worker/files/generation
     echo second >sent/settings/site`);
-  await a.deploySent();
+  await a.deploySent('sent', '--yes');
   await a.until('skein problems | grep files-replaced');
   await a.until(`skein exec sent_web -- cat /settings/runs | wc -l | grep -x 2`);
   await expectStored(a, "a written file's state");

@@ -123,7 +123,7 @@ test('the ordinary application serves every upload through every node', { skip }
     );
   await step('the API is scaled to three in the file', 3, async () => {
     await overrideServices(laptop, { api: { scale: 3 } });
-    await withoutFailures(() => skein(...DEPLOY, ...SCALED));
+    await withoutFailures(() => skein(...DEPLOY, ...SCALED, '--yes'));
   });
   if (RUNS_LONG) {
     await step('a deploy of three replicas does not wait either, and fails no upload', 3, () =>

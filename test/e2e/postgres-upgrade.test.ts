@@ -131,7 +131,8 @@ test("the guide's Postgres upgrade loses no acknowledged row", { skip }, async (
     );
     for (const [, kind, text = ''] of BLOCKS) {
       if (kind === 'yaml') write('compose.override.yaml', text.replaceAll(/^ {3}/gm, ''));
-      else t.diagnostic((await sh(text)).stderr);
+      // The page asks the reader to confirm this deploy.
+      else t.diagnostic((await sh(text.replace('--service db', '$& --yes'))).stderr);
     }
     await moreOrders();
   } finally {

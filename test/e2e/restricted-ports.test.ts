@@ -113,7 +113,7 @@ async function checkDockerUser(hosts: RentedHosts): Promise<void> {
     (await skein(`${DEPLOY} --dry-run`)).includes('and 2 more'),
   );
   assert.match(await skein(`${DEPLOY} --refuse-dangerous`, 1), /DOCKER-USER/);
-  await skein(DEPLOY);
+  await skein(`${DEPLOY} --yes`);
   assert.deepEqual(await admitted(hosts, COMPOSE, ports), []);
   const problems = async () => (await laptop.try('./skein', 'problems', '--format=json')).stdout;
   await until('the problem', WAIT_MS, async () => (await problems()).includes('port-exposed'));

@@ -32,8 +32,8 @@ test('directories are sent, shared and updated', { skip: whyNoLaptop() }, async 
   }
   await laptop.sh(FILL);
   await laptop.write('compose.yaml', FILE);
-  async function deploy(): Promise<string> {
-    const words = ['./skein', 'stack', 'deploy', '--timeout=3m'];
+  async function deploy(...flags: readonly string[]): Promise<string> {
+    const words = ['./skein', 'stack', 'deploy', '--timeout=3m', ...flags];
     const result = await laptop.try('env', 'DOCKER_SERVICE_PREFER_OFFLINE_IMAGE=1', ...words);
     assert.equal(result.code, 0, result.stderr);
     return result.stdout + result.stderr;
@@ -63,7 +63,9 @@ test('directories are sent, shared and updated', { skip: whyNoLaptop() }, async 
 
   await t.test('[SENT2] [SENT3] [SENT35] a deploy merges and names the conflict', async () => {
     await laptop.sh('echo 2 | tee conf/a plugins/p; rm -r conf/old');
-    const output = await deploy();
+    await assert.rejects(deploy(), /has written: a\.[^]*--yes/);
+    assert.equal(await inside('reader', 'cat /conf/a'), 'mine');
+    const output = await deploy('--yes');
     assert.match(output, /\.\/conf replaces files that a container has written: a\./);
     assert.match(output, /kept as "\/conf\/\.skein-sent\/kept\/[^/]+\/a"\./);
     const script = 'cd /conf; cat a b /usr/local/share/p /state/row; ls';
@@ -92,13 +94,13 @@ test('directories are sent, shared and updated', { skip: whyNoLaptop() }, async 
     const awaits = '*idle, depends_on: { migrate: { condition: service_completed_successfully } },';
     await laptop.write('compose.yaml', FILE.replaceAll('*idle,', awaits) + migrate);
     await laptop.sh('echo 3 >conf/a');
-    await assert.rejects(deploy(), /job app_migrate has failed/);
+    await assert.rejects(deploy('--yes'), /job app_migrate has failed/);
     assert.equal(await inside('reader', 'cat /conf/a /conf/seen'), 'mine 3');
   });
 
   await t.test('[SENT35] a run deletes the kept files', async () => {
     await laptop.write('compose.yaml', FILE);
-    await deploy();
+    await deploy('--yes');
     const kept = '/conf/.skein-sent/kept';
     await skein('run', '--write-volumes', '--entrypoint', 'rm', 'web', '--', '-r', kept);
     await assert.rejects(skein('cp', `web:${kept}`, 'gone'), /no such file/);

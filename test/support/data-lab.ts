@@ -24,11 +24,11 @@ export const stackOfFile = (file: object, name = 's') =>
 
 export const DEPLOY_FLAGS = ['-d', '--resolve-image', 'never', '-c', '-'];
 
-export const deployFile = async (file: object, name = 's'): Promise<string> =>
+export const deployFile = async (file: object, name = 's', ...flags: string[]): Promise<string> =>
   (
     await run(
       'stack:deploy',
-      [...DEPLOY_FLAGS, name],
+      [...DEPLOY_FLAGS, ...flags, name],
       new FakeTerminal({ input: JSON.stringify(file) }),
     )
   ).stderr;

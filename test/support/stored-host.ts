@@ -189,10 +189,10 @@ export class StoredHost {
   }
 
   /** Deploys the project in `HOME/STACK` as from a laptop. Returns both outputs. */
-  deploySent(stack = 'sent'): Promise<string> {
+  deploySent(stack = 'sent', flags = ''): Promise<string> {
     return this.shAsLaptop(`
       skein stack deploy --socket ssh://root@a.invalid${HOME}/a/control.sock --resolve-image never \\
-        -c ${stack}/compose.yaml ${stack} >sent.log 2>&1 || { cat sent.log; exit 1; }
+        -c ${stack}/compose.yaml ${flags} ${stack} >sent.log 2>&1 || { cat sent.log; exit 1; }
       cat sent.log`);
   }
 

@@ -465,8 +465,11 @@ test('a stack gets one block, which can be pasted, unless its data is expendable
   await using cluster = await openCluster();
   const file =
     'services: { db: { image: a, command: [x], volumes: ["data:/d"] } }\nvolumes: { data: }';
-  const deploy = (block: string) =>
-    cluster.type('skein stack deploy -d --resolve-image never -c - shop', `${block}\n${file}`);
+  const deploy = (block: string, flags = '-d') =>
+    cluster.type(
+      `skein stack deploy ${flags} --resolve-image never -c - shop`,
+      `${block}\n${file}`,
+    );
   const report = async (): Promise<string> => {
     const facts = await withCluster(cluster.path, readFacts);
     return reportText(facts, findingsOf(facts));
@@ -485,7 +488,7 @@ test('a stack gets one block, which can be pasted, unless its data is expendable
   await deploy(block);
   assert.doesNotMatch(await report(), /x-skein|volume update/);
   assert.ok(losesData(await cluster.findings()));
-  await deploy('x-skein: { expendable: true }');
+  await deploy('x-skein: { expendable: true }', '-d --yes');
   assert.ok(!losesData(await cluster.findings()));
 });
 

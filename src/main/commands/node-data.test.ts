@@ -27,9 +27,9 @@ import { volumeRecords } from '../workloads/volumes/stored.ts';
 import { fails, run, socket, useCluster } from './testing/typed.ts';
 import { believeMounts } from '../workloads/volumes/node-data/reports.ts';
 
-async function deploy(service: string, volumes = '{}'): Promise<string> {
+async function deploy(service: string, volumes = '{}', ...flags: string[]): Promise<string> {
   const input = `services: { db: { ${service} } }\nvolumes: ${volumes}`;
-  const argv = ['-d', '--resolve-image', 'never', '-c', '-', 's'];
+  const argv = ['-d', '--resolve-image', 'never', ...flags, '-c', '-', 's'];
   return (await run('stack:deploy', argv, new FakeTerminal({ input }))).stderr;
 }
 
@@ -75,7 +75,7 @@ describe('data outside named volumes', () => {
     for (const remove of [
       () => run('service:rm', ['s_db']),
       () => run('stack:rm', ['s']),
-      () => run('stack:deploy', '-d --prune --resolve-image never -c - s'.split(' '), other),
+      () => run('stack:deploy', '-d --prune --yes --resolve-image never -c - s'.split(' '), other),
     ]) {
       await ranOn('node1');
       // No leader stops the tasks of a removed service here.
@@ -200,7 +200,7 @@ describe('data outside named volumes', () => {
       assert.match(notes.join(), /\/pg\/data .* not in the backup/);
     });
     assert.match(
-      await deploy(`${nested}, command: [x]`, '{ data: }'),
+      await deploy(`${nested}, command: [x]`, '{ data: }', '--yes'),
       /s_db keeps \/pg\/data in an anonymous volume, not in volume s_data\. This change discards .* add "db-data:\/pg\/data" to/,
     );
     assert.match(
@@ -209,7 +209,7 @@ describe('data outside named volumes', () => {
     );
     assert.match((await run('service:stop', ['-d', 's_db'])).stderr, /discards/);
     const fixed = 'image: postgres, volumes: ["data:/pg", "db-data:/pg/data"]';
-    await deploy(fixed, '{ data: , db-data: }');
+    await deploy(fixed, '{ data: , db-data: }', '--yes');
     assert.doesNotMatch(await deploy(fixed, '{ data: , db-data: }'), /anonymous/);
   });
 });
@@ -262,10 +262,10 @@ describe('kept anonymous volumes', () => {
   test('[ANON12] the advice for a new named volume mounts the volume with the data', async () => {
     await wroteOn('node2', first);
     const named = 'image: redis, volumes: ["data:/data"]';
-    const warning = await deploy(named, '{ data: {} }');
+    const warning = await deploy(named, '{ data: {} }', '--yes');
     assert.doesNotMatch(warning, /add "/);
     const [, definition] = /for \/data as "(.*)"/.exec(warning) ?? assert.fail(warning);
-    await deploy('image: redis, volumes: [/data]');
+    await deploy('image: redis, volumes: [/data]', '{}', '--yes');
     assert.doesNotMatch(await deploy(named, `{ data: ${definition} }`), /Warning/);
     const { spec } = socket.store.view((view) => view.services.byName('s_db')) ?? assert.fail();
     assert.equal(containerOf(spec).mounts[0]?.source, first);

@@ -103,13 +103,13 @@ describe("a stack's backups and copies", () => {
       ...BLOCK.backup,
       before: ['dump'],
     });
-    assert.match(await deploy('own', file(BLOCK)), /own_data loses the hooks/);
+    assert.match(await deploy('own', file(BLOCK), '--yes'), /own_data loses the hooks/);
     await deploy('own', file(BLOCK, { backup: false, copies: 0 }));
     assert.deepEqual(summary('own_data'), [undefined, undefined]);
     await deploy('own', file(BLOCK));
     assert.deepEqual(summary('own_data'), ['vault', 2]);
     assert.match(
-      await deploy('own', file({ ...BLOCK, expendable: true }, own)),
+      await deploy('own', file({ ...BLOCK, expendable: true }, own), '--yes'),
       /gets no more backups/,
     );
     assert.deepEqual(summary('own_data'), [undefined, undefined]);
@@ -133,7 +133,7 @@ describe("a stack's backups and copies", () => {
     assert.doesNotMatch(await deploy('add', file(BLOCK)), /defaults of add/);
     await assert.rejects(deploy('add', file({}), '--refuse-dangerous'), /dangerous/);
     assert.deepEqual(summary('add_data'), ['vault', 2]);
-    await deploy('add', file({}));
+    await deploy('add', file({}), '--yes');
     assert.equal(settings('add_data'), undefined);
   });
 
@@ -147,7 +147,7 @@ describe("a stack's backups and copies", () => {
     const loose = file(BLOCK, { mode: 'loose' });
     await assert.rejects(deploy('mode', loose, '--refuse-dangerous'), /dangerous/);
     assert.match(
-      await deploy('mode', loose),
+      await deploy('mode', loose, '--yes'),
       /mode_data gets no more backups and loses its standby copies/,
     );
     assert.equal(endsBackups(VolumeMode.LOOSE), false);

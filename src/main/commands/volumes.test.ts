@@ -51,8 +51,8 @@ const deploy = (stack: string): readonly string[] => [
   '-',
   stack,
 ];
-const deployNfs = async (volume: string): Promise<string> =>
-  (await run('stack:deploy', deploy('nfs'), file(volume))).stderr;
+const deployNfs = async (volume: string, ...flags: string[]): Promise<string> =>
+  (await run('stack:deploy', [...deploy('nfs'), ...flags], file(volume))).stderr;
 const listed = (name: string): Promise<readonly string[]> =>
   lines(
     'volume:ls',
@@ -223,9 +223,15 @@ describe('volume commands', () => {
     const warning = /driver options of volume nfs_data do not apply on nodes that already have it/;
     assert.doesNotMatch(await deployNfs('{}'), warning);
     assert.doesNotMatch(await deployNfs('{ driver: local }'), warning);
-    assert.match(await deployNfs('{ driver_opts: { type: nfs, device: ":/a" } }'), warning);
-    assert.match(await deployNfs('{ driver_opts: { type: nfs, device: ":/b" } }'), warning);
-    assert.doesNotMatch(await deployNfs('{ name: nfs_new }'), /driver options/);
+    assert.match(
+      await deployNfs('{ driver_opts: { type: nfs, device: ":/a" } }', '--yes'),
+      warning,
+    );
+    assert.match(
+      await deployNfs('{ driver_opts: { type: nfs, device: ":/b" } }', '--yes'),
+      warning,
+    );
+    assert.doesNotMatch(await deployNfs('{ name: nfs_new }', '--yes'), /driver options/);
     const mount = 'type=volume,src=nfs_new,dst=/data,volume-opt=type=nfs';
     const { stderr } = await run('service:update', ['-d', '--mount-add', mount, 'nfs_db']);
     assert.match(stderr, /driver options of volume nfs_new/);
@@ -243,7 +249,7 @@ describe('volume commands', () => {
     await addRecord('r6', 'warn_data', { users: [{ service: 'warn_db', slot: 1 }] });
     const deployed = await run(
       'stack:deploy',
-      deploy('warn'),
+      [...deploy('warn'), '--yes'],
       file('{}', '{ update_config: { order: start-first }, labels: [com.skein.data=separate] }'),
     );
     assert.match(deployed.stderr, /write to volume warn_data at the same time/);

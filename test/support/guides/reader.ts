@@ -10,7 +10,7 @@ export type Expected = {
   readonly prints?: RegExp;
   /** Repeats the command until it gives the expected result. */
   readonly waits?: boolean;
-  /** The page announces a dangerous change. Any other deploy or rollback fails if it has one. */
+  /** The page announces a dangerous change, which is confirmed. Any other deploy or rollback fails if it has one. */
   readonly isDangerous?: boolean;
   /** Variables for this command, as `NAME=value` words of the shell. */
   readonly env?: string;
@@ -76,7 +76,7 @@ export class Reader {
     const line = this.lab
       .adapt(command)
       .replaceAll(/\b[A-Z_]+\b/g, (word) => this.placeholders.get(word) ?? word)
-      .replace(DEPLOYS, expected.isDangerous === true ? '$&' : '$& --refuse-dangerous')
+      .replace(DEPLOYS, expected.isDangerous === true ? '$& --yes' : '$& --refuse-dangerous')
       .replace(ASKS, '$& --yes');
     const script = `exec 2>&1 </dev/null; cd ${this.#directory}; export ${ENVIRONMENT} ${expected.env ?? ''}\n${line}`;
     const attempt = async (): Promise<string> => {

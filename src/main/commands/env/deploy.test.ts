@@ -202,7 +202,7 @@ test('[ENV12] a name has one value', async (t) => {
     await assert.rejects(deploy(), /SECRET_2 is stored for stack shop, and your shell has another/);
   }
   await write('compose.yaml', web('environment: [SECRET_1, RELEASE_TAG]'));
-  await deploy('--env-file', await write('more.env', 'RELEASE_TAG=7'));
+  await deploy('--yes', '--env-file', await write('more.env', 'RELEASE_TAG=7'));
   assert.equal(envOf(), 'RELEASE_TAG=7 SECRET_1=live');
   const derived = await write('more.env', 'RELEASE_TAG=$SECRET_3');
   await assert.rejects(deploy('--env-file', derived), /cannot use stored variables/);

@@ -125,7 +125,7 @@ test('[CHG17] the variables of a release return with its rollback', async (t) =>
   await strictly();
   await write('.env', '');
   await assert.rejects(strictly(), /dangerous/);
-  await run('deploy', DEPLOY);
+  await run('deploy', [...DEPLOY, '--yes']);
   await strictly();
   await run('rollback', ['--detach', '1']);
   await assert.rejects(strictly(), /dangerous/);
@@ -327,7 +327,7 @@ test('[OPT14] a restriction that misses an entry node fails the command, and sta
   await assert.rejects(deploy('web:2', 'a.test:80,allow=::1'), failure);
   assert.match((await deploy('web:3', 'a.test:80,allow=::1')).stderr, /far is not connected/);
   assert.match(
-    (await run('stack:rollback', ['1'])).stderr,
+    (await run('stack:rollback', ['--yes', '1'])).stderr,
     /a.test loses its allow, and becomes public/,
   );
   await assert.rejects(
