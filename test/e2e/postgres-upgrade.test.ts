@@ -129,10 +129,16 @@ test("the guide's Postgres upgrade loses no acknowledged row", { skip }, async (
       BLOCKS.map(([, kind]) => kind),
       ['sh', 'yaml', 'sh', 'sh'],
     );
+    // The guide's edit of compose.yaml is a second file here.
+    let setup = '';
     for (const [, kind, text = ''] of BLOCKS) {
-      if (kind === 'yaml') write('compose.override.yaml', text.replaceAll(/^ {3}/gm, ''));
-      // The page asks the reader to confirm this deploy.
-      else t.diagnostic((await sh(text.replace('--service db', '$& --yes'))).stderr);
+      if (kind === 'yaml') {
+        write('compose.override.yaml', text.replaceAll(/^ {3}/gm, ''));
+        setup = 'export COMPOSE_FILE=compose.yaml:compose.override.yaml\n';
+      } else {
+        // The page asks the reader to confirm this deploy.
+        t.diagnostic((await sh(setup + text.replace('--service db', '$& --yes'))).stderr);
+      }
     }
     await moreOrders();
   } finally {

@@ -1,6 +1,7 @@
 /** The flags that name Compose files, and the loading of those files. */
 import { basename, delimiter, resolve } from 'node:path';
 import { Flags } from '@oclif/core';
+import { skeinCommand } from '../../shared/client/diagnosis/diagnosis.ts';
 import type { DesiredCluster } from '../../shared/stack/cluster-file.ts';
 import {
   loadComposeFiles,
@@ -96,6 +97,41 @@ export async function stackSources(
   return [first, ...others];
 }
 
+/** The files that `COMPOSE_FILE` names, in the environment or in the env file of the project at `path`. */
+function listedFiles(path: string, flags: ProjectFlags): readonly string[] {
+  const { valueOf } = new Outside(path, projectContext(flags), [], []);
+  return whole('an env file', () =>
+    (valueOf('COMPOSE_FILE') ?? '').split(valueOf('COMPOSE_PATH_SEPARATOR') || delimiter),
+  ).filter((each) => each !== '');
+}
+
+/**
+ * An override file usually has settings for development, so it reaches a cluster only by name (MNG170).
+ *
+ * @param command the command's words, such as `stack deploy`
+ * @param argv the words that were typed after them
+ * @throws CommandError with the command line for each choice
+ */
+export function refuseUnnamedOverride(
+  flags: ProjectFlags,
+  command: readonly string[],
+  argv: readonly string[],
+): void {
+  if (flags['compose-file'] !== undefined) return;
+  const [base, override] = findComposeFiles(flags) ?? [];
+  if (base === undefined || override === undefined || listedFiles(base, flags).length > 0) return;
+  const line = (...files: readonly string[]): string =>
+    skeinCommand(...command, ...files.flatMap((file) => ['-c', file]), ...argv);
+  throw new CommandError(
+    [
+      `cannot choose the Compose files: ${override} may have settings for development, and no -c names it`,
+      `Without it: ${line(base)}`,
+      `With it:    ${line(base, override)}`,
+    ],
+    ExitCode.USAGE,
+  );
+}
+
 /** @throws CommandError if `COMPOSE_FILE` would make Compose read other files than the default ones */
 export function projectSources(
   paths: readonly string[],
@@ -103,10 +139,7 @@ export function projectSources(
   terminal: Terminal,
 ): Promise<readonly [Source, ...Source[]]> {
   if (flags['compose-file'] === undefined) {
-    const { valueOf } = new Outside(paths[0] ?? '', projectContext(flags), [], []);
-    const listed = whole('an env file', () =>
-      (valueOf('COMPOSE_FILE') ?? '').split(valueOf('COMPOSE_PATH_SEPARATOR') || delimiter),
-    ).filter((path) => path !== '');
+    const listed = listedFiles(paths[0] ?? '', flags);
     if (listed.length > 0 && keyOf(listed) !== keyOf(paths)) {
       throw new CommandError(
         `COMPOSE_FILE is not supported; name the files instead: -c ${listed.join(' -c ')}`,

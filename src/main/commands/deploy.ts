@@ -3,4 +3,6 @@ import { StackDeployCommand } from './stack/deploy.ts';
 
 export class DeployCommand extends StackDeployCommand {
   static override summary = 'Deploy the Compose project (short for "stack deploy")';
+
+  protected override readonly words = ['deploy'];
 }

@@ -1,4 +1,5 @@
 /** `skein run` for a service as the Compose files have it (RUN6). */
+import { resolve } from 'node:path';
 import type { Cluster, WithUploads } from '../../../shared/client/cluster.ts';
 import { apply, requireAccepted } from '../../../shared/client/deploy/apply/apply.ts';
 import { planDeploy } from '../../../shared/client/deploy/plan/plan.ts';
@@ -20,13 +21,15 @@ import { CommandError } from '../command-error.ts';
 import { builtImageOf } from '../images/run-image.ts';
 import { withInterruptibleLock } from '../deploy/interruptible-lock.ts';
 import { namesText } from '../present/plan.ts';
-import type { ProjectFlags } from '../project.ts';
+import { findComposeFiles, type ProjectFlags } from '../project.ts';
 import { requireUnchanged } from '../project-variables.ts';
-import { desiredStack } from '../stack-files.ts';
+import { desiredStack, refuseUnnamedOverride } from '../stack-files.ts';
 import { planStack, preparedStack } from '../deploy/stack-plan.ts';
 import { LockedStack, lockOptions } from '../deploy/stack-release.ts';
 import { DEFAULT_TIMEOUT } from '../service/flags.ts';
 import type { Terminal } from '../terminal/terminal.ts';
+import { clusterFiles } from '../up/cluster-files.ts';
+import { readRecord } from '../up/state.ts';
 
 export type FileRunFlags = ProjectFlags & {
   readonly build: boolean;
@@ -66,6 +69,18 @@ function plannedSpec({ steps }: Plan, name: string): ServiceSpec | undefined {
   );
   const last = writes.findLast((step) => step.name === name);
   return last && decodeSpec(ServiceSpec, last.spec);
+}
+
+/** The project's own cluster of `skein up` runs the override file, so a command there gets it too. */
+export async function requireChosenFiles(
+  flags: ProjectFlags,
+  argv: readonly string[],
+  socket: string,
+): Promise<void> {
+  const [base, override] = findComposeFiles(flags) ?? [];
+  if (flags['compose-file'] !== undefined || override === undefined) return;
+  const record = await readRecord((await clusterFiles(base, undefined)).stateDir);
+  if (record?.socket !== resolve(socket)) refuseUnnamedOverride(flags, ['run'], argv);
 }
 
 export class FileRun {

@@ -36,6 +36,7 @@ import {
   desiredStackFlags,
   intendedProject,
   printVariables,
+  refuseUnnamedOverride,
 } from '../../cli/stack-files.ts';
 import { planStack } from '../../cli/deploy/stack-plan.ts';
 import { LockedStack, lockOptions, releaseFlags } from '../../cli/deploy/stack-release.ts';
@@ -75,6 +76,8 @@ export class StackDeployCommand extends ClientCommand {
 
   protected override readonly scope = 'later';
 
+  protected readonly words: readonly string[] = ['stack', 'deploy'];
+
   /** As far as it is known. */
   #target: DeployTarget = {
     socket: process.env['SKEIN_SOCKET'] ?? new Places().socketThere,
@@ -91,6 +94,7 @@ export class StackDeployCommand extends ClientCommand {
     this.terminal = releaseTerminal(this.terminal, flags);
     const { terminal } = this;
     const options = lockOptions(terminal, flags);
+    refuseUnnamedOverride(flags, this.words, this.argv);
     const paths = composeFiles(flags);
     const written = await desiredStack(args.name, flags, terminal, {
       cluster: (ofFile) => this.selection(ofFile),

@@ -8,7 +8,12 @@ import { withCluster } from '../../cli/connection.ts';
 import { planOf } from '../../cli/present/plan.ts';
 import { planStack } from '../../cli/deploy/stack-plan.ts';
 import { resolveImageFlag } from '../../cli/service/image-digests.ts';
-import { desiredStack, desiredStackFlags, printVariables } from '../../cli/stack-files.ts';
+import {
+  desiredStack,
+  desiredStackFlags,
+  printVariables,
+  refuseUnnamedOverride,
+} from '../../cli/stack-files.ts';
 
 export class StackDiffCommand extends ClientCommand {
   static override summary = 'Show what "skein stack deploy" would change';
@@ -44,6 +49,7 @@ export class StackDiffCommand extends ClientCommand {
 
   async run(): Promise<void> {
     const { args, flags } = await this.parse(StackDiffCommand);
+    refuseUnnamedOverride(flags, ['stack', 'diff'], this.argv);
     const written = await desiredStack(args.name, flags, this.terminal, {
       cluster: (ofFile) => this.selection(ofFile),
       fetch: 'names',

@@ -13,6 +13,9 @@ import {
   FakeTerminal,
   openControlSocket,
 } from '../../cli/testing/control-socket.ts';
+import { requireChosenFiles } from '../../cli/exec/run-from-files.ts';
+import { clusterFiles } from '../../cli/up/cluster-files.ts';
+import { writeRecord } from '../../cli/up/state.ts';
 import { openProject } from '../testing/stack-project.ts';
 
 const FILE = 'name: blog\nservices: { db: { image: "db:${TAG:-0}", environment: [A, B] } }';
@@ -32,18 +35,15 @@ async function enter(t: TestContext, options?: ControlSocketOptions) {
     );
     return [image, ...env].join(' ');
   };
-  return { ...project, store, running };
+  return { ...project, store, running, socket: path };
 }
 
 test('the stack commands need no arguments', async (t) => {
   const { run, write, running } = await enter(t);
   await run('stack:deploy', DEPLOY);
-  await write('compose.override.yaml', 'services: { db: { image: other } }');
+  await write('compose.yaml', 'name: blog\nservices: { db: { image: other } }');
   assert.match((await run('stack:diff', ['--resolve-image=never'])).stdout, /db:0 -> other/);
-  assert.match(
-    (await run('stack:deploy', DEPLOY)).stderr,
-    /^Stack: blog \(compose.yaml, compose.override.yaml\)/,
-  );
+  assert.match((await run('stack:deploy', DEPLOY)).stderr, /^Stack: blog \(compose.yaml\)/);
   await run('stack:rollback', ['--detach', '1']);
   assert.equal(running('blog_db'), 'db:0 A B');
   assert.equal((await run('stack:history', ['-q'])).stdout, '3\n2\n1\n');
@@ -51,6 +51,53 @@ test('the stack commands need no arguments', async (t) => {
   for (const name of ['stack:deploy', 'stack:history', 'stack:rollback', 'stack:logs'] as const) {
     await assert.rejects(run(name), { exitCode: 2, message: /cannot find compose.yaml/ });
   }
+});
+
+test('[MNG170] an override file reaches a cluster only by name', async (t) => {
+  const { run, write, running, socket } = await enter(t);
+  await run('stack:deploy', DEPLOY);
+  await write('compose.override.yaml', 'services: { db: { image: other }, mail: { image: a } }');
+  for (const [name, words, typed] of [
+    ['deploy', ['-m', "it's $new", 'blog'], String.raw`-m 'it'\''s $new' blog`],
+    ['stack:deploy', ['--dry-run'], '--dry-run'],
+    ['stack:diff', ['--prune'], '--prune'],
+  ] as const) {
+    const line = (files: string) =>
+      `skein ${name.replace(':', ' ')} -c ${files} --socket ${socket} ${typed}`;
+    await assert.rejects(run(name, words), {
+      exitCode: 2,
+      lines: [
+        'cannot choose the Compose files: compose.override.yaml may have settings for development, and no -c names it',
+        `Without it: ${line('compose.yaml')}`,
+        `With it:    ${line('compose.yaml -c compose.override.yaml')}`,
+      ],
+    });
+  }
+  for (const words of [['--build', 'db'], ['mail']]) {
+    await assert.rejects(run('run', ['-d', ...words, '--', 'ls', '-c']), {
+      message: /skein run -c compose.yaml --socket .* -- ls -c\n/,
+    });
+  }
+  await run('stack:deploy', [...DEPLOY, '-c', 'compose.yaml']);
+  assert.equal(running('blog_db'), 'db:0 A B');
+  await write('.env', 'COMPOSE_FILE=compose.yaml:compose.override.yaml');
+  await run('stack:deploy', DEPLOY);
+  assert.equal(running('blog_db'), 'other:latest A B');
+});
+
+test('[MNG170] a run in the cluster of "skein up" gets the override file, as that cluster did', async (t) => {
+  const { write, socket } = await enter(t);
+  await write('compose.override.yaml', 'services: { db: { image: other } }');
+  const { stateDir } = await clusterFiles(undefined, undefined);
+  await writeRecord(stateDir, {
+    name: 'blog',
+    file: 'compose.yaml',
+    socket,
+    address: '',
+    workers: [],
+  });
+  await requireChosenFiles({}, [], socket);
+  await assert.rejects(requireChosenFiles({}, [], 'ssh://other.invalid'), /no -c names it/);
 });
 
 longTest('deploy and rollback work without the word stack', async (t) => {
