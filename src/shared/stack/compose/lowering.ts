@@ -67,6 +67,12 @@ const linksIn = (file: Tree): readonly Link[] =>
 /** Any other runtime may be a sandbox, as gVisor's is (MNG36). */
 const PLAIN_RUNTIME = /^(?:runc|nvidia)$/;
 
+/** Security options that Skein cannot apply, and that restrict nothing: Docker's and Podman's (MNG174). */
+const LOOSENING_OPTION =
+  /^(?:systempaths[:=]unconfined|writable-cgroups(?:[:=]true)?|disable|label[:=]nested|unmask=.*)$/;
+/** Those that an unprivileged container has anyway. */
+const DEFAULT_OPTION = /^(?:apparmor[:=](?:docker-default)?|writable-cgroups[:=]false)$/;
+
 class Lowering {
   readonly #file: Tree;
   readonly #diagnostics: Diagnostics;
@@ -251,22 +257,25 @@ class Lowering {
   /** What its programs may do, and as whom. */
   #privileges(service: Tree, parts: Map<string, Entry>): void {
     const options = entriesOf(service).get('security_opt');
+    const isPrivileged = isTrue(entriesOf(service).get('privileged')?.value);
     const kept = itemsOf(options?.value).filter((item) => {
       const option = wordOf(item) ?? '';
-      const isOwn = SECURITY_OPTION.test(option);
-      if (!isOwn && /^apparmor[:=](?!docker-default$)/.test(option))
-        this.#diagnostics.unenforced(
-          item.place,
-          option,
-          "remove it to use Docker's default profile",
-        );
-      else if (!isOwn)
+      if (SECURITY_OPTION.test(option)) return true;
+      if (item.kind === 'entries' || item.kind === 'list') {
+        const text =
+          '"security_opt": expected an option without spaces, such as no-new-privileges:true';
+        this.#diagnostics.wrong(item.place, text);
+        return false;
+      }
+      if (option === '' || (DEFAULT_OPTION.test(option) && !isPrivileged)) return false;
+      if (LOOSENING_OPTION.test(option))
         this.#diagnostics.lost(
           item.place,
           'security_opt',
           "set it in the Docker Engine's configuration",
         );
-      return isOwn;
+      else this.#diagnostics.unenforced(item.place, option, 'correct or remove it');
+      return false;
     });
     if (options !== undefined && kept.length > 0) {
       parts.set('security_opt', { ...options, value: listAt(options.value.place, kept) });
