@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Node } from '../../../shared/wire/gen/objects.ts';
-import { NodeStatusState } from '../../../shared/wire/gen/types.ts';
+import { Node, Task } from '../../../shared/wire/gen/objects.ts';
+import { NodeStatusState, TaskState } from '../../../shared/wire/gen/types.ts';
 import { readCompose, withFiles } from '../../../shared/stack/testing/compose.ts';
 import { withCluster } from '../connection.ts';
-import { openPorts, socketNotes } from '../../../shared/client/deploy/warnings/cautions.ts';
+import { refuseEnginePorts, socketNotes } from '../../../shared/client/deploy/warnings/cautions.ts';
 import { FACTS } from '../../../shared/model/nodes/facts.ts';
 import { openControlSocket } from '../testing/control-socket.ts';
 
@@ -20,7 +20,6 @@ const { services } = readCompose(
   [
     `
 services:
-  web: { image: a, ports: ["127.0.0.1:8080:80"] }
   proxy:
     image: a
     volumes: ["/var/run/docker.sock:/var/run/docker.sock"]
@@ -36,18 +35,27 @@ services:
   withFiles({}),
 );
 
-const printed = async (...nodes: readonly Node[]): Promise<string> => {
-  await using socket = await openControlSocket({ nodes });
-  return (await withCluster(socket.path, (clients) => openPorts(clients, services))).join();
-};
-
-test('a port with an address is refused where engines alone would serve it to everybody', async () => {
-  assert.equal(await printed(OURS), '');
-  assert.match(
-    await printed(OURS, ENGINE),
-    /^Docker Engine nodes ignore .* shop_web \(127\.0\.0\.1:/,
-  );
-  await assert.rejects(printed(ENGINE), /add a Skein worker/);
+test('[MNG173] a port with an address is refused where its service has or needs a Docker Engine', async () => {
+  const refusal = async (nodes: readonly Node[], deploy: string, runsOn?: string) => {
+    await using socket = await openControlSocket({ nodes });
+    if (runsOn !== undefined) {
+      const serviceAnnotations = { name: 'shop_web' };
+      const task = { id: 't', nodeId: runsOn, desiredState: TaskState.RUNNING, serviceAnnotations };
+      await socket.store.update((tx) => tx.tasks.create(Task.create(task)));
+    }
+    const text = `services: { web: { image: a, ports: ["127.0.0.1:80:80"], deploy: { ${deploy} } } }`;
+    const specs = readCompose([text], withFiles({})).services;
+    return await withCluster(socket.path, ({ control }) =>
+      refuseEnginePorts(control, specs).then(() => '', String),
+    );
+  };
+  const [mixed, onOurs] = [[OURS, ENGINE], 'placement: { constraints: [node.id==ours] }'];
+  assert.equal(await refusal([OURS], 'mode: global'), '');
+  assert.equal(await refusal(mixed, '', 'ours'), '');
+  assert.equal(await refusal(mixed, `mode: global, ${onOurs}`, 'engine'), '');
+  assert.match(await refusal([ENGINE], ''), /shop_web .*\(engine\).*add a Skein worker/);
+  assert.match(await refusal(mixed, '', 'engine'), /constrain the service/);
+  assert.match(await refusal(mixed, 'mode: global'), /constrain the service/);
 });
 
 test('a service with the full socket of a manager and no label is pointed to the read-only one', () => {

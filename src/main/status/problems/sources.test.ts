@@ -276,6 +276,17 @@ test('[PRB97] a port with mode: host is exposed until no container from before i
   assert.equal(lab.list?.problems[0]?.command, 'skein service restart web');
   await lab.write((tx) => tx.tasks.remove('old'));
   assert.equal(await lab.after(5000), '');
+  await lab.write((tx) => {
+    const description = { hostname: 'stock', engine: {} };
+    tx.nodes.create(
+      Node.create({ id: 'e', description, status: { state: NodeStatusState.READY } }),
+    );
+    tx.tasks.create(Task.create({ ...task, id: 'engine', slot: 4, nodeId: 'e' }));
+  });
+  assert.match(
+    await lab.after(35_000),
+    /port-exposed.* Docker Engine nodes \(stock\), which ignore/,
+  );
 });
 
 test('[DSK4] a node that is down because its disk is refused says so', async () => {

@@ -126,3 +126,9 @@ export function routePorts({ spec, endpoint }: Service): readonly RoutePort[] {
       ...portOptionsOf(spec.annotations.labels, port),
     }));
 }
+
+/** Whether a service's labels limit a port to an address. Docker Engine nodes would publish it on all addresses. */
+export const hasPortAddress = (labels: Readonly<Record<string, string>>): boolean =>
+  Object.entries(labels).some(
+    ([key, text]) => key.startsWith(LABELS.port.key) && !isWildcard(parsePortOptions(text).address),
+  );

@@ -10,6 +10,7 @@ import {
   refuses,
 } from './host-offer.ts';
 import type { Refusable } from './host-refusals.ts';
+import { FACTS } from '../nodes/facts.ts';
 import type { Plugin } from '../nodes/plugins.ts';
 import { canGetStoredImages } from '../images/stored-images.ts';
 
@@ -134,5 +135,12 @@ export const HOST_FILTERS = [
       host?.storedImage !== true || canGetStoredImages(plugins, subject.labels),
     describe: (nodes: string) =>
       `an image in the cluster's store needs a current Skein worker or a companion, missing on ${nodes}`,
+  },
+  {
+    name: 'portAddress',
+    asks: 'node',
+    passes: ({ plugins }: NodeFacts, { host }: Needing) =>
+      host?.portAddress !== true || plugins?.some(({ type }) => type === FACTS.runtime) !== false,
+    describe: (nodes: string) => `a port with an address needs a Skein worker, missing on ${nodes}`,
   },
 ] as const;

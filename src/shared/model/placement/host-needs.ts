@@ -11,6 +11,8 @@ export type HostNeeds = {
   readonly access?: HostAccess;
   /** Its image is in the cluster's store, so the host needs an endpoint for that. */
   readonly storedImage?: true;
+  /** A port of its service is limited to an address, which only Skein nodes enforce. */
+  readonly portAddress?: true;
 };
 
 /** Undefined for an ordinary task. */

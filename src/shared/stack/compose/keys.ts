@@ -161,7 +161,7 @@ export const SERVICE_KEYS: Readonly<Record<string, KeySupport>> = {
   labels: rule({ note: 'Labels of the containers' }),
   ports: rule(
     differs(
-      'Published on [every node](../networking/published-ports.md), unless `mode` is `host`. Only Skein nodes honor a host address',
+      'Published on [every node](../networking/published-ports.md), unless `mode` is `host`. A host address keeps the service off Docker Engine nodes',
     ),
   ),
   networks: rule(
@@ -186,7 +186,7 @@ export const SERVICE_KEYS: Readonly<Record<string, KeySupport>> = {
   shm_size: rule({ note: 'Mounts a tmpfs at `/dev/shm`' }),
   security_opt: rule(
     differs(
-      '`no-new-privileges`, `seccomp`, `apparmor:unconfined` and SELinux `label` options. A custom AppArmor profile is refused. Others are ignored with a warning',
+      '`no-new-privileges`, `seccomp`, `apparmor:unconfined` and SELinux `label` options. An option that only loosens, such as `systempaths=unconfined`, is ignored with a warning. Any other is refused',
     ),
   ),
   secrets: rule(see('secrets and configs', '../deploy/secrets.md')),

@@ -1,6 +1,7 @@
 /** What placement is told of stored nodes and tasks. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { HOST_FILTERS } from '../../../../shared/model/placement/host-filters.ts';
 import type { Init } from '../../../../shared/wire/runtime.ts';
 import { Node, Task } from '../../../../shared/wire/gen/objects.ts';
 import { NodeSpecAvailability } from '../../../../shared/wire/gen/specs.ts';
@@ -157,4 +158,18 @@ test('the log drivers that need no plugin ask for none', () => {
   for (const name of ['', 'none']) {
     assert.deepEqual(profileOf(Task.create({ spec: { logDriver: { name } } })).plugins, []);
   }
+});
+
+test('[PL86] a task whose port has an address fits no Docker Engine', () => {
+  const fits = (label: string, plugins: readonly { type: string; name: string }[]): boolean => {
+    const serviceAnnotations = { labels: { 'com.skein.port.80/tcp': label } };
+    const profile = profileOf(Task.create({ serviceAnnotations }));
+    const facts = nodeFacts(Node.create({ description: { engine: { plugins } } }));
+    return HOST_FILTERS.every(({ passes }) => passes(facts, profile));
+  };
+  const engine = [{ type: 'Network', name: 'overlay' }];
+  assert.equal(fits('address=127.0.0.1', engine), false);
+  assert.equal(fits('address=10.0.0.1 balance=local', engine), false);
+  assert.equal(fits('address=0.0.0.0 balance=local', engine), true);
+  assert.equal(fits('address=127.0.0.1', [{ type: 'Runtime', name: 'process' }]), true);
 });

@@ -12,7 +12,8 @@ import { RUNTIME_LABEL, RUNTIME_NONE } from '../../../../shared/model/nodes/plug
 import { constraintSubject } from '../../../../shared/model/placement/constraints.ts';
 import { networkNodeOf } from '../../../../shared/model/placement/network-limits.ts';
 import { isAvailable, isOnlyDrained } from '../../../../shared/model/nodes/node-status.ts';
-import { hostNeedsOf } from '../../../../shared/model/placement/host-needs.ts';
+import { hasPortAddress } from '../../../../shared/model/networks/port-options.ts';
+import { type HostNeeds, hostNeedsOf } from '../../../../shared/model/placement/host-needs.ts';
 import { pluginsNeededBy } from '../../../../shared/model/nodes/plugins.ts';
 import type { Node, Task } from '../../../../shared/wire/gen/objects.ts';
 import { PortConfigPublishMode, type GenericResource } from '../../../../shared/wire/gen/types.ts';
@@ -88,7 +89,10 @@ export function isOffered(node: Node | undefined, claims: readonly GenericClaim[
 export function profileOf(task: Task): Profile {
   const { placement, resources } = task.spec;
   const reservations = resources?.reservations;
-  const host = hostNeedsOf(task.spec);
+  const needs = hostNeedsOf(task.spec);
+  const host: HostNeeds | undefined = hasPortAddress(task.serviceAnnotations.labels)
+    ? { refusable: [], ...needs, portAddress: true }
+    : needs;
   return {
     constraints: placement?.constraints ?? [],
     platforms: (placement?.platforms ?? []).map(({ os, architecture }) => ({ os, architecture })),

@@ -1,5 +1,5 @@
 /** Published ports that a host or every task fails to serve, that firewalls block, that are too open, or that have reached a limit. The nodes report them to the leader. */
-import { skeinCommand } from '../../../../shared/client/diagnosis/diagnosis.ts';
+import { nodeNames, skeinCommand } from '../../../../shared/client/diagnosis/diagnosis.ts';
 import {
   diagnosePorts,
   portAddresses,
@@ -7,7 +7,7 @@ import {
   portsOfService,
   diagnoseRefusals,
 } from '../../../../shared/client/diagnosis/published-ports.ts';
-import { portLabel } from '../../../../shared/model/networks/port-options.ts';
+import { hasPortAddress, portLabel } from '../../../../shared/model/networks/port-options.ts';
 import { isEngineNode } from '../../../../shared/model/nodes/engines.ts';
 import { ANY_ROUTE } from '../../../../shared/model/routes/http-routes.ts';
 import {
@@ -161,8 +161,24 @@ function oldBindingsOf({ id, spec }: Service, view: View): Exposure[] {
     }));
 }
 
+/** The scheduler keeps such tasks off engines, but a task may be older than its port's address. */
+function engineBindingsOf({ id, spec }: Service, view: View): Exposure[] {
+  if (!hasPortAddress(spec.annotations.labels)) return [];
+  const nodeIds = new Set(
+    view.tasks
+      .byService(id)
+      .filter(isBackend)
+      .map(({ nodeId }) => nodeId),
+  );
+  const engines = [...nodeIds].flatMap((each) => view.nodes.get(each) ?? []).filter(isEngineNode);
+  if (engines.length === 0) return [];
+  const reason = `it runs on Docker Engine nodes (${nodeNames(engines)}), which ignore the addresses of its ports. Move it to Skein workers: a new task cannot start on an engine`;
+  return [{ reason, command: skeinCommand('service', 'ps', spec.annotations.name) }];
+}
+
 function exposureOf(service: Service, hosts: Hosts, view: View): readonly Found[] {
   const all = [
+    ...engineBindingsOf(service, view),
     ...oldBindingsOf(service, view),
     ...exposuresOf(service.spec, portsOfService(service), hosts),
   ];

@@ -1,38 +1,56 @@
 /** Warnings about services that would be more exposed, or more powerful, than their author may expect. */
 import { mountsSocket, SOCKET_LABEL } from '../../../model/tasks/docker-socket.ts';
-import { isWildcard, portOptionsOf } from '../../../model/networks/port-options.ts';
+import { hasPortAddress } from '../../../model/networks/port-options.ts';
+import { isEngineNode } from '../../../model/nodes/engines.ts';
+import {
+  constraintSubject,
+  matchesConstraints,
+  parseConstraints,
+} from '../../../model/placement/constraints.ts';
 import type { ServiceSpec } from '../../../wire/gen/specs.ts';
+import { TaskState } from '../../../wire/gen/types.ts';
 import { ClientError } from '../../errors.ts';
-import type { Cluster } from '../../cluster.ts';
-import { PortMesh } from '../../diagnosis/published-ports.ts';
-import { portText } from '../../../spec/syntax/ports.ts';
+import type { Control } from '../../cluster.ts';
+import { nodeNames } from '../../diagnosis/diagnosis.ts';
 
 /**
- * Warns about ports with an address, which Docker Engines publish on all addresses.
+ * Docker Engines publish a port on all addresses, so the scheduler gives them no task whose port has one (PL86).
  *
- * @throws ClientError if only Docker Engines would serve them
+ * @throws ClientError if such a service runs on an engine already, or would wait for one (MNG173)
  */
-export async function openPorts(
-  clients: Pick<Cluster, 'control' | 'routes'>,
+export async function refuseEnginePorts(
+  control: Control,
   specs: readonly ServiceSpec[],
-): Promise<readonly string[]> {
-  const bound = specs.flatMap(({ annotations, endpoint }) =>
-    (endpoint?.ports ?? []).flatMap((port) => {
-      const { address } = portOptionsOf(annotations.labels, port);
-      return isWildcard(address) ? [] : [`${annotations.name} (${portText(port, address)})`];
-    }),
-  );
-  if (bound.length === 0) return [];
-  const { engines } = await PortMesh.of(clients);
-  if (engines === 'none') return [];
-  const text =
-    'Docker Engine nodes ignore the host address and publish these ports on all addresses: ' +
-    bound.join(', ');
-  if (engines === 'some') return [`${text}; restrict access with a firewall on those nodes`];
-  throw new ClientError(
-    'refused',
-    `${text}; remove the address and restrict access with a firewall, or add a Skein worker`,
-  );
+): Promise<void> {
+  const bound = specs.filter(({ annotations }) => hasPortAddress(annotations.labels));
+  if (bound.length === 0) return;
+  const { nodes } = await control.ListNodes({});
+  const nodeIds = nodes.filter(isEngineNode).map(({ id }) => id);
+  if (nodeIds.length === 0) return;
+  const { tasks } = await control.ListTasks({
+    filters: { nodeIds, desiredStates: [TaskState.RUNNING] },
+  });
+  for (const { annotations, mode, task } of bound) {
+    const parsed = parseConstraints(task.placement?.constraints ?? []);
+    const eligible = nodes.filter(
+      (node) => parsed.ok && matchesConstraints(parsed.constraints, constraintSubject(node)),
+    );
+    const needsAll =
+      mode?.case === 'global' || mode?.case === 'globalJob' || eligible.every(isEngineNode);
+    const own = tasks.filter((each) => each.serviceAnnotations.name === annotations.name);
+    const engines = eligible
+      .filter(isEngineNode)
+      .filter(({ id }) => needsAll || own.some(({ nodeId }) => nodeId === id));
+    if (engines.length === 0) continue;
+    const fix = nodes.every(isEngineNode)
+      ? 'add a Skein worker'
+      : 'constrain the service to Skein workers';
+    throw new ClientError(
+      'refused',
+      `cannot publish a port of service ${annotations.name} on one address: Docker Engine nodes (${nodeNames(engines)}) would open it on all; ` +
+        `${fix}, or remove the address if the port may be public`,
+    );
+  }
 }
 
 const ON_MANAGER = /^node\.role\s*==\s*manager$/;

@@ -4,7 +4,7 @@ import type { Cluster } from '../../cluster.ts';
 import { virtualIpWarning } from '../../diagnosis/diagnose-virtual-ips.ts';
 import { isGone } from '../../outage.ts';
 import { portTexts, unservedPorts } from '../../diagnosis/published-ports.ts';
-import { openPorts, socketNotes } from './cautions.ts';
+import { refuseEnginePorts, socketNotes } from './cautions.ts';
 import { differenceLines } from '../compose/compose-differences.ts';
 import { decodeSpec, type DesiredStack, type Plan } from '../steps.ts';
 import { NetworkSpec, ServiceSpec } from '../../../wire/gen/specs.ts';
@@ -32,15 +32,17 @@ export const deployWarnings = (
    *
    * @throws ClientError `refused` if a port with an address would be open on all addresses
    */
-  beforeApply: async (plan: Plan): Promise<readonly Warning[]> => [
-    ...new Set(plan.warnings).difference(new Set(dangerTexts(plan))),
-    ...differenceLines(plan.differences ?? []).map((note) => ({ note })),
-    ...(plan.notes ?? []).map((note) => ({ note })),
-    ...(await openPorts(cluster, services)),
-    ...(await routeWarnings(cluster, services)),
-    ...socketNotes(services).map((note) => ({ note })),
-    ...(await attachableWarnings(cluster.control, newNetworks(plan))),
-  ],
+  beforeApply: async (plan: Plan): Promise<readonly Warning[]> => {
+    await refuseEnginePorts(cluster.control, [...createdSpecs(plan), ...updatedSpecs(plan)]);
+    return [
+      ...new Set(plan.warnings).difference(new Set(dangerTexts(plan))),
+      ...differenceLines(plan.differences ?? []).map((note) => ({ note })),
+      ...(plan.notes ?? []).map((note) => ({ note })),
+      ...(await routeWarnings(cluster, services)),
+      ...socketNotes(services).map((note) => ({ note })),
+      ...(await attachableWarnings(cluster.control, newNetworks(plan))),
+    ];
+  },
   /** For a change without a plan. */
   ofRoutes: () => unlessGone('routes', routeWarnings(cluster, services)),
   /** Call when a plan is stored: a node may have been cut off since `beforeApply`. */
@@ -64,6 +66,11 @@ export const deployWarnings = (
 /** As they are stored, with the versioned names of their secrets. */
 export const updatedSpecs = ({ steps }: Plan): readonly ServiceSpec[] =>
   steps.flatMap((step) => (step.op === 'update' ? decodeSpec(ServiceSpec, step.spec) : []));
+
+const createdSpecs = ({ steps }: Plan): readonly ServiceSpec[] =>
+  steps.flatMap((step) =>
+    step.op === 'create' && step.kind === 'service' ? decodeSpec(ServiceSpec, step.spec) : [],
+  );
 
 const newNetworks = ({ steps }: Plan): readonly NetworkSpec[] =>
   steps.flatMap((step) =>
