@@ -71,19 +71,19 @@ async function checkAddresses(hosts: RentedHosts): Promise<void> {
     bridged: web(on('bridged'), '8005:80'),
     engine: web({}, '8006:80', direct(8007)),
     ip: web({ network_mode: 'bridge' }, '8008:80'),
+    inner: web(on('inner'), '0.0.0.0:8009:80'),
   });
   await hosts.skein(`${DEPLOY} --refuse-dangerous`);
   await until('the ports answer on their addresses', WAIT_MS, () =>
     hosts.onBoth('curl -fsm9 --fail-early "127.0.0.1:800{0,1,6,7,8}" "127.0.0.2:800{2,3,4,5}"'),
   );
-  const ports = Array.from({ length: 9 }, (_, at) => 8000 + at);
+  const ports = Array.from({ length: 10 }, (_, at) => 8000 + at);
   for (const server of [COMPOSE, SKEIN])
     assert.deepEqual(await admitted(hosts, server, ports), [8000, 8004], server);
 }
 
 async function checkRefusals(hosts: RentedHosts): Promise<void> {
   for (const [service, refusal] of [
-    [web(on('inner'), '0.0.0.0:8010:80'), /only on internal networks/],
     [web(on('routed'), '0.0.0.0:8010:80'), /cannot enforce/],
     [web(on('open'), '[::]:8010:80'), /IPv6 alone/],
     [web(on('bound', 'open'), '8010:80'), /differ in host_binding_ipv4/],
@@ -140,7 +140,7 @@ async function checkDockerUser(hosts: RentedHosts): Promise<void> {
 }
 
 test(
-  '[MNG34] [MNG35] [PRB95] Skein admits no more than Compose without a refusal or a problem',
+  '[MNG34] [MNG35] [MNG172] [PRB95] Skein admits no more than Compose without a refusal or a problem',
   { skip, timeout: 900_000 },
   async (t) => {
     using undo = new Undo();

@@ -166,6 +166,7 @@ test('[REM4] [REM6] WordPress with MariaDB deploys unchanged, and a changed file
     'create network shop_default',
     'create service shop_db',
     'create service shop_wordpress',
+    '    open *:8080->80/tcp to everyone',
     '',
   ]);
   assert.deepEqual(mounts('db'), [

@@ -6,7 +6,9 @@ import {
   requireAccepted,
 } from '../../../shared/client/deploy/apply/apply.ts';
 import { isTrueOfAnyCluster } from '../../../shared/client/deploy/compose/compose-differences.ts';
+import { isOpenedPortLine } from '../../../shared/client/deploy/plan/opened-ports.ts';
 import { planDeploy } from '../../../shared/client/deploy/plan/plan.ts';
+import type { Change } from '../../../shared/client/deploy/steps.ts';
 import { CLUSTER_LABEL } from '../../../shared/stack/labels.ts';
 import type { DesiredCluster } from '../../../shared/stack/cluster-file.ts';
 import { CommandError } from '../command-error.ts';
@@ -75,7 +77,7 @@ export async function bringUp(
   const known = await knownRisks(clients, desired.services);
   const services = await withRouteBaselines(clients, plan.services);
   const applied = await apply(clients, { ...plan, services });
-  terminal.err(summaryOf(applied.changes));
+  terminal.err(summaryOf(applied.changes.map(withoutOpenedPorts)));
   const missing = [...needs];
   const isWhole = options.desired.owner.label === CLUSTER_LABEL;
   const progress = progressOn(terminal, isQuiet);
@@ -147,3 +149,9 @@ async function closedPorts(
     return `port ${port.publishedPort} of service ${service.spec.annotations.name}: ${why}`;
   });
 }
+
+/** A local cluster listens on its own publish addresses, which `skein up` prints with the ports at its end. */
+const withoutOpenedPorts = ({ details = [], ...change }: Change): Change => ({
+  ...change,
+  details: details.filter((detail) => !isOpenedPortLine(detail)),
+});

@@ -77,7 +77,7 @@ function networkExposureOf(spec: ServiceSpec, port: PortConfig, hosts: Hosts): E
     networks.every(({ internal }) => internal) &&
     isOpenInMesh(spec, port)
   ) {
-    const reason = `it is only on internal networks, but still publishes its ports, unlike under Compose. Remove ${portName(port)}, publish it on 127.0.0.1, or add a network that is not internal`;
+    const reason = `it is only on internal networks, but publishes ${portName(port)}. Deploy the stack again to close it`;
     return { reason, command };
   }
   if (

@@ -109,12 +109,6 @@ export class PortMesh {
     return this.#nodes.some((node) => isEngineNode(node) || hasMesh(node));
   }
 
-  /** Whether a stock engine answers, which does so on all addresses; `alone` where nobody else would. */
-  get engines(): 'none' | 'some' | 'alone' {
-    if (!this.#hasEngine) return 'none';
-    return this.#nodes.some(hasMesh) ? 'some' : 'alone';
-  }
-
   /** Why nobody answers on a port; undefined when somebody does, empty when nobody has said. */
   problemOf({ id }: Pick<Service, 'id'>, port: PortConfig): string | undefined {
     if (!isMeshPort(port)) return undefined;
@@ -172,7 +166,7 @@ export class PortMesh {
 
 /** Ports as text, one entry for each address. Consecutive ports with the same note become one range. */
 export function portTexts(
-  service: Service,
+  service: Pick<Service, 'spec'>,
   ports: readonly PortConfig[],
   noteOf: (port: PortConfig) => string = () => '',
 ): string[] {

@@ -164,6 +164,7 @@ test('a plan says what would change, and changes nothing', async () => {
       '    secrets.secretName: key -> key-x',
       '    replicas: 2 -> 3',
       '    ports: add protocol=tcp, targetPort=81, publishedPort=8081, publishMode=ingress',
+      '    open *:8081->81/tcp to everyone',
       'remove service worker',
       '',
     ];

@@ -70,9 +70,10 @@ test('[MNG31] the plan says that visitors look private if a node loses their add
   assert.equal(await isAnnounced([reporting('processes', 'process')]), true);
 });
 
-test('[MNG31] it says so too if the networks or the defaults lose it', async () => {
+test('[MNG31] it says so too if the defaults lose it', async () => {
   const networks = { back: { internal: true }, front: {} };
-  assert.equal(await isAnnounced([ABLE], { networks: ['back'] }, networks), true);
+  // Its ports are closed, so it has no visitors.
+  assert.equal(await isAnnounced([ABLE], { networks: ['back'] }, networks), false);
   assert.equal(await isAnnounced([ABLE], { networks: ['back', 'front'] }, networks), false);
   assert.equal(
     await isAnnounced([ABLE], { deploy: { labels: { [DEFAULTS_LABEL]: 'swarm' } } }),

@@ -9,6 +9,7 @@ import { withImpliedOrder, withImpliedRollback } from '../../../model/services/r
 import { DOCKER_LABEL } from '../../../stack/labels.ts';
 import type { ManagerFeatures } from '../../../wire/gen/operations.ts';
 import type { ServiceSpec } from '../../../wire/gen/specs.ts';
+import { withoutInternalPorts } from './internal-ports.ts';
 import { withPortAddresses } from './port-addresses.ts';
 import { withDomainName, withLinkedNeeds, withStableHostname } from './default-names.ts';
 import { withDefaultRestart } from './default-restart.ts';
@@ -48,6 +49,7 @@ const DEFAULTS: readonly Default[] = [
   withFixedAddresses,
   withProxyNetwork,
   withProxyDefaults,
+  withoutInternalPorts,
   withPortAddresses,
   withComposeMounts,
 ];

@@ -94,9 +94,13 @@ test("both stacks' deploys warn if a short name resolves to the other's service"
     assert.equal(await warned(cluster, of('beta')), '', 'its own network answers first');
   }));
 
-test('a deploy warns that an internal network does not close published ports', () =>
+test("with Swarm's defaults, a deploy warns that an internal network does not close published ports", () =>
   inCluster(async (cluster) => {
-    const db = { image: 'a', ports: ['5432:5432'] };
+    const db = {
+      image: 'a',
+      ports: ['5432:5432'],
+      deploy: { labels: ['com.skein.defaults=swarm'] },
+    };
     const on = (...networks: string[]) =>
       stack({
         services: { db: { ...db, networks } },

@@ -33,7 +33,7 @@ export function networkWarnings(
       .toSorted(byPrecedence);
   const attached = new Map(services.map((service) => [service, attachmentsOf(service)]));
   const published = draft.owned(services).filter((service) => {
-    // With Compose's defaults, this is a dangerous change.
+    // With Compose's defaults, the plan has closed these ports.
     if (hasComposeDefaults(service.spec.annotations)) return false;
     const own = attached.get(service) ?? [];
     const hasPorts = (service.spec.endpoint?.ports.length ?? 0) > 0;
