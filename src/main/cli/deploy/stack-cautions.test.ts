@@ -35,20 +35,21 @@ services:
   withFiles({}),
 );
 
+const refusal = async (nodes: readonly Node[], deploy: string, runsOn?: string) => {
+  await using socket = await openControlSocket({ nodes });
+  if (runsOn !== undefined) {
+    const serviceAnnotations = { name: 'shop_web' };
+    const task = { id: 't', nodeId: runsOn, desiredState: TaskState.RUNNING, serviceAnnotations };
+    await socket.store.update((tx) => tx.tasks.create(Task.create(task)));
+  }
+  const text = `services: { web: { image: a, ports: ["127.0.0.1:80:80"], deploy: { ${deploy} } } }`;
+  const specs = readCompose([text], withFiles({})).services;
+  return await withCluster(socket.path, ({ control }) =>
+    refuseEnginePorts(control, specs).then(() => '', String),
+  );
+};
+
 test('[MNG173] a port with an address is refused where its service has or needs a Docker Engine', async () => {
-  const refusal = async (nodes: readonly Node[], deploy: string, runsOn?: string) => {
-    await using socket = await openControlSocket({ nodes });
-    if (runsOn !== undefined) {
-      const serviceAnnotations = { name: 'shop_web' };
-      const task = { id: 't', nodeId: runsOn, desiredState: TaskState.RUNNING, serviceAnnotations };
-      await socket.store.update((tx) => tx.tasks.create(Task.create(task)));
-    }
-    const text = `services: { web: { image: a, ports: ["127.0.0.1:80:80"], deploy: { ${deploy} } } }`;
-    const specs = readCompose([text], withFiles({})).services;
-    return await withCluster(socket.path, ({ control }) =>
-      refuseEnginePorts(control, specs).then(() => '', String),
-    );
-  };
   const [mixed, onOurs] = [[OURS, ENGINE], 'placement: { constraints: [node.id==ours] }'];
   assert.equal(await refusal([OURS], 'mode: global'), '');
   assert.equal(await refusal(mixed, '', 'ours'), '');

@@ -160,13 +160,14 @@ test('the log drivers that need no plugin ask for none', () => {
   }
 });
 
+const fits = (label: string, plugins: readonly { type: string; name: string }[]): boolean => {
+  const serviceAnnotations = { labels: { 'com.skein.port.80/tcp': label } };
+  const profile = profileOf(Task.create({ serviceAnnotations }));
+  const facts = nodeFacts(Node.create({ description: { engine: { plugins } } }));
+  return HOST_FILTERS.every(({ passes }) => passes(facts, profile));
+};
+
 test('[PL86] a task whose port has an address fits no Docker Engine', () => {
-  const fits = (label: string, plugins: readonly { type: string; name: string }[]): boolean => {
-    const serviceAnnotations = { labels: { 'com.skein.port.80/tcp': label } };
-    const profile = profileOf(Task.create({ serviceAnnotations }));
-    const facts = nodeFacts(Node.create({ description: { engine: { plugins } } }));
-    return HOST_FILTERS.every(({ passes }) => passes(facts, profile));
-  };
   const engine = [{ type: 'Network', name: 'overlay' }];
   assert.equal(fits('address=127.0.0.1', engine), false);
   assert.equal(fits('address=10.0.0.1 balance=local', engine), false);

@@ -44,6 +44,9 @@ export function withoutInternalPorts(spec: ServiceSpec, draft: Draft): ServiceSp
   return { ...spec, annotations: { ...annotations, labels }, endpoint: { ...endpoint, ports } };
 }
 
+const takesAddress = ({ publishMode, publishedPort }: PortConfig): boolean =>
+  publishMode === PortConfigPublishMode.INGRESS && publishedPort > 0;
+
 /**
  * Removing a port replaces a service's tasks, but a new address does not. This is `spec` with the ports that
  * `withoutInternalPorts` took from `written`, on loopback. Undefined if there are none, or an address cannot close them.
@@ -55,8 +58,6 @@ export function withLoopbackPorts(
 ): ServiceSpec | undefined {
   const kept = new Set(spec.endpoint?.ports.map(portLabel));
   const closed = (written.endpoint?.ports ?? []).filter((port) => !kept.has(portLabel(port)));
-  const takesAddress = ({ publishMode, publishedPort }: PortConfig): boolean =>
-    publishMode === PortConfigPublishMode.INGRESS && publishedPort > 0;
   if (closed.length === 0 || !closed.every(takesAddress) || current.nodes.some(isEngineNode))
     return undefined;
   const labels = { ...spec.annotations.labels };
