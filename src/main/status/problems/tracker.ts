@@ -226,10 +226,10 @@ export class ProblemTracker implements ProblemFeed, Disposable {
         .toSorted((a, b) => outagesFirst(a, b) || oldestFirst(a, b));
       return { problems: withCauses(view, sorted), outages: this.#outages.of(view, sorted) };
     }));
-    const isWanted = (each: { readonly stack: string }): boolean => each.stack === stack;
+    const isOfStack = (each: { readonly stack: string }): boolean => each.stack === stack;
     return {
-      problems: stack === '' ? problems : problems.filter(isWanted),
-      outages: stack === '' ? outages : outages.filter(isWanted),
+      problems: stack === '' ? problems : problems.filter(isOfStack),
+      outages: stack === '' ? outages : outages.filter(isOfStack),
       stale: this.#trackedQuorum.problems.length > 0,
       warnings: [...this.#sourcesFor(stack), this.#trackedOutages].flatMap(
         ({ warnings }) => warnings,

@@ -22,7 +22,7 @@ import { isSameMachine } from '../../../workloads/volumes/machines.ts';
 import {
   haltedBefore,
   haltingVolumeOf,
-  isAlive,
+  mayRunWithEngineUp,
   stopsWithStack,
 } from '../../../workloads/volumes/moves/stack-halt.ts';
 import { outlastsDrain } from '../../../workloads/volumes/moves/wishes.ts';
@@ -81,7 +81,7 @@ export function leavingBefore(
   const earlier = [...dependentsOf(view, service), ...haltedBefore(view, service)];
   for (const other of earlier) {
     for (const row of view.tasks.byService(other.id)) {
-      if (!isAlive(view, row) || !isLeaving(view, other, row)) continue;
+      if (!mayRunWithEngineUp(view, row) || !isLeaving(view, other, row)) continue;
       if (isWanted(row)) return { id: row.id, untilMs: Infinity };
       const untilMs = millisOf(row.toTask().meta.updatedAt) + stopLimitMs(row.shared());
       if (untilMs > nowMs) return { id: row.id, untilMs };
@@ -102,7 +102,7 @@ export function taskToStopBefore(
   row: TaskRow,
   nowMs: number,
 ): EarlierTask | undefined {
-  if (!isAlive(view, row) || !isUp(row, view.nodes.get(row.nodeId))) return undefined;
+  if (!mayRunWithEngineUp(view, row) || !isUp(row, view.nodes.get(row.nodeId))) return undefined;
   if (!isLeaving(view, service, row) || recordsOf(view, row).some(isFailingOver)) return undefined;
   return leavingBefore(view, service, nowMs);
 }

@@ -65,7 +65,7 @@ export const haltedTasksOf = (view: View, stack: string): readonly TaskRow[] =>
     .filter(stopsWithStack);
 
 /** Whether the task may have a container on a node that can still report its end. */
-export function isAlive(view: View, { state, nodeId }: TaskRow): boolean {
+export function mayRunWithEngineUp(view: View, { state, nodeId }: TaskRow): boolean {
   const node = view.nodes.get(nodeId);
   if (node === undefined || isNodeOrEngineDown(node)) return false;
   return state >= TaskState.ASSIGNED && state <= TaskState.RUNNING;
@@ -94,7 +94,7 @@ export function haltProgressOf(
 ): VolumeProgress | undefined {
   if (operation?.step !== VolumeOperationStep.STOPPING) return undefined;
   const names = haltedTasksOf(view, operation.stack)
-    .filter((row) => isAlive(view, row) && row.desiredState >= TaskState.SHUTDOWN)
+    .filter((row) => mayRunWithEngineUp(view, row) && row.desiredState >= TaskState.SHUTDOWN)
     .map((row) => `${row.shared().serviceAnnotations.name}.${row.slot || row.nodeId}`);
   if (names.length === 0) return undefined;
   return VolumeProgress.create({ awaitedTasks: [...new Set(names)].toSorted() });
