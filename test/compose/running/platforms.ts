@@ -24,7 +24,8 @@ export type Platform = {
   readonly hosts: readonly SshHost[];
   /** The project's directory on the laptop, as this process reaches it. */
   readonly directoryOf: (project: string) => string;
-  readonly deploy: (project: string) => Promise<Finished>;
+  /** @param confirms whether the deploy's dangerous changes are intended */
+  readonly deploy: (project: string, confirms: boolean) => Promise<Finished>;
   readonly stop: (project: string, services: readonly string[]) => Promise<Finished>;
   readonly down: (project: string) => Promise<Finished>;
   /** The IDs of the running containers, or undefined while one is about to start or stop. */
@@ -150,7 +151,8 @@ export class RunLab {
       ...parts,
       engines,
       hosts,
-      deploy: (project) => command(project, 'stack', 'deploy', ...flags),
+      deploy: (project, confirms) =>
+        command(project, 'stack', 'deploy', ...flags, ...(confirms ? ['--yes'] : [])),
       stop: (project, services) =>
         command(project, 'service', 'stop', ...services.map((name) => `${project}_${name}`)),
       down: (project) => command(project, 'stack', 'rm', project),

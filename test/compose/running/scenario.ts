@@ -71,7 +71,7 @@ class Scenario {
   /** Returns whether the application can be observed. */
   async deploy(phase: Phase): Promise<boolean> {
     this.#begin(phase);
-    const { name, services, crash } = this.#app;
+    const { name, services, crash, edit } = this.#app;
     const running = new Set(this.#platform.engines.running(name).map(({ service }) => service));
     // `up --detach` does not wait for a service, but a deploy has to report one that fails or stays down.
     const mayFail = services.filter(
@@ -79,7 +79,14 @@ class Scenario {
         (each.exitCode ?? 0) !== 0 ||
         (phase === 'second deploy' && each.name === crash.service && !running.has(each.name)),
     );
-    const { code, stdout, stderr } = await this.#platform.deploy(name);
+    // The containers have appended to a writable file, so its edit replaces what they wrote.
+    const confirms =
+      phase === 'second deploy' &&
+      edit.kind === 'file' &&
+      services.some(({ mounts }) =>
+        mounts.some((each) => each.kind === 'file' && !each.isReadOnly),
+      );
+    const { code, stdout, stderr } = await this.#platform.deploy(name, confirms);
     this.outputs.push({ phase, text: stderr + stdout });
     const error = /^Error: .*/m.exec(stderr)?.[0] ?? '';
     const isDone = code === 0 || mayFail.some((each) => error.includes(` ${name}_${each.name}`));
