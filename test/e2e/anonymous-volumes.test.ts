@@ -118,7 +118,7 @@ describe('anonymous volumes', { skip: whyNoEngine() ?? false }, () => {
   });
 
   longTest('[ANON6] a rollback keeps the data', async () => {
-    await skein('stack', 'rollback', 'site');
+    await skein('stack', 'rollback', '--yes', 'site');
     await assertData();
     assert.equal(await inside('cat /static/file'), '1');
   });
