@@ -159,7 +159,7 @@ async function production(reader: Reader): Promise<void> {
     cloudflare.records.set(host, { ...record, name: `${host}.example.test` });
   await saveAccounts(reader, 'token.txt', 'slack-url.txt', 'monitor-url.txt');
   await reader.run('cluster apply', {
-    prints: /worker -> manager[^]*Not compared: tokens/,
+    prints: /worker -> manager[^]*Not compared: .*tokens/,
   });
   await reader.run('stack deploy', { prints: /dns adopt/ });
   await reader.inline('skein dns adopt shop.example.com');
