@@ -30,6 +30,7 @@ type Lab = {
   /** Of the addresses on the servers' interfaces, if those are not the public ones, 198.18.N.10. */
   readonly prefix?: string;
   readonly build?: (hosts: RentedHosts) => Promise<unknown>;
+  readonly beforeAdd?: (hosts: RentedHosts) => Promise<void>;
   readonly addsManager?: boolean;
   /** What server N should advertise. */
   readonly advertised: string;
@@ -87,7 +88,15 @@ const LABS: readonly Lab[] = [
     },
   },
   {
-    name: '[SET32] public addresses only',
+    name: '[SET32] [CTL140] public addresses only',
+    async beforeAdd({ two, skein }) {
+      await skein('cluster update --encrypt-networks=never');
+      await skein('network create older');
+      await skein('cluster update --encrypt-networks=auto');
+      assert.match(await skein(ADD, 1), /cannot add ssh:.* are not encrypted: older\./);
+      await two.sh('test ! -e /usr/local/bin/skein; test ! -e /var/lib/skein');
+      await skein('network rm older');
+    },
     advertised: '198.18.N.10',
     mtu: 1370,
     prints: /listens on +0.0.0.0:2377, 0.0.0.0:7947/,
@@ -193,8 +202,9 @@ for (const lab of LABS) {
     await laptop.sh(String.raw`printf '198.18.1.10 one.test\n198.18.2.10 two.test\n' >>/etc/hosts`);
     await laptop.write('compose.yaml', `services:${service(1, 'one')}${service(2, 'two')}\n`);
 
-    const output =
-      (await skein(INIT)) + (await skein(lab.addsManager === true ? `${ADD} --manager` : ADD));
+    let output = await skein(INIT);
+    await lab.beforeAdd?.(hosts);
+    output += await skein(lab.addsManager === true ? `${ADD} --manager` : ADD);
     t.diagnostic(output);
     await skein('stack deploy -c compose.yaml --resolve-image=never --timeout=3m app');
     await checkTraffic(hosts, lab.mtu);
