@@ -421,7 +421,7 @@ for (const from of ['the laptop', 'a clone', 'a laptop that has moved it', 'a co
     if (from.includes('Git')) laptop.remove('../.git');
     const checkout = from === 'a clone' ? clone() : laptop;
     const { text, dangers } = await checkout.deploy();
-    assert.match(text, /sent the secrets in local\/key with \.\/app\. Rotate[^]*delete local\/key/);
+    assert.match(text, /sent \.\/app with the secrets in local\/key\. Rotate[^]*delete local\/key/);
     assert.doesNotMatch(text, /may keep/);
     assert.deepEqual(dangers, []);
     assert.deepEqual(volume.files(), { 'local/a': '1', 'local/upload': 'real', page: '1' });

@@ -80,7 +80,7 @@ export function rotationWarnings(
   if (sent.length === 0) return [];
   const staying = sent.filter((below) => deleted?.includes(below) === false);
   return [
-    `an earlier deploy sent the secrets in ${pathsText(sent)} with ${source.name}. Rotate them: the services ` +
+    `an earlier deploy sent ${source.name} with the secrets in ${pathsText(sent)}. Rotate them: the services ` +
       'could read and serve them, and a rollback to an earlier release sends them again',
     ...(staying.length === 0
       ? []
