@@ -18,6 +18,7 @@ export type GuideLab = Laptop & {
   readonly servers: readonly SshHost[];
   readonly addServers: (count: number) => Promise<void>;
   readonly cloudflare: CloudflareStandIn;
+  readonly webhook: Webhook;
   /** The files with the keys and URLs of the stand-ins, by their names in the guides. */
   readonly accounts: Readonly<Record<string, string>>;
   /** Replaces the example addresses in a command or a file with the lab's. */
@@ -42,24 +43,22 @@ net.createServer((client) => require('stream').pipeline(client, net.connect(${po
 /** The server must forward the port of `api` from its loopback address. */
 export type BootServer = (laptop: Laptop, name: string, api: URL) => Promise<SshHost>;
 
-const bootBareServer: BootServer = async ({ addServer }, name, api) => {
-  const server = await addServer(name, 'postgres');
-  await forwardLoopback(server, api);
-  return server;
-};
+export const bareServerWith =
+  (...images: readonly string[]): BootServer =>
+  async ({ addServer }, name, api) => {
+    const server = await addServer(name, ...images);
+    await forwardLoopback(server, api);
+    return server;
+  };
 
 export async function bootGuideLab(
   undo: Undo,
   serverCount: number,
   latencies: Latencies = {},
-  bootServer: BootServer = bootBareServer,
+  { bootServer = bareServerWith('postgres'), images = ['postgres', 'node'] } = {},
 ): Promise<GuideLab> {
   const network = new LabNetwork(undo, 'public');
-  const booted = await bootLaptop(undo, network, {
-    stack: 'shop',
-    images: ['postgres', 'node'],
-    latencies,
-  });
+  const booted = await bootLaptop(undo, network, { stack: 'shop', images, latencies });
   const { laptop } = booted;
   const webhook = await Webhook.start(network.address);
   undo.add('stop the webhook', () => webhook[Symbol.dispose]());
@@ -94,5 +93,5 @@ export async function bootGuideLab(
       .replace('https://s3.example.com/BUCKET', `http://${laptop.address}:9000/backups`)
       .replaceAll('example.com', 'example.test')
       .replace('type: cloudflare', `$&, api_url: "http://127.0.0.1:${api.port}${api.pathname}"`);
-  return { ...booted, servers, addServers, cloudflare, accounts, adapt };
+  return { ...booted, servers, addServers, cloudflare, webhook, accounts, adapt };
 }

@@ -94,9 +94,9 @@ export class PatchLab implements AsyncDisposable {
 
   static async boot(undo: Undo, options: Options): Promise<PatchLab> {
     const binary = TEST_BINARY ?? (await buildBinary());
-    const guide = await bootGuideLab(undo, 3, options.latencies, (laptop, name, api) =>
-      bootServer(laptop, name, api, binary),
-    );
+    const guide = await bootGuideLab(undo, 3, options.latencies, {
+      bootServer: (laptop, name, api) => bootServer(laptop, name, api, binary),
+    });
     await guide.laptop.write('package', `#!/bin/sh\nexec ${binary} "$@"\n`, '755');
     const lab = new PatchLab(guide, options);
     lab.reader.enterProject('shop');
