@@ -4,6 +4,7 @@ import { test } from 'node:test';
 import { newBearer, secretFor, tokenNamed } from '../../../src/main/runtime/tokens/stored.ts';
 import { REPLACED } from '../../../src/main/workloads/releases/stored.ts';
 import type { Cluster } from '../../../src/shared/client/cluster.ts';
+import { routesIn } from '../../../src/shared/model/routes/route-matching.ts';
 import { RELEASES } from '../../../src/shared/model/services/releases.ts';
 import { Code } from '../../../src/shared/rpc/errors.ts';
 import { containerOf, withContainer } from '../../../src/shared/spec/edit.ts';
@@ -73,6 +74,43 @@ test("[TOK32] a release that has dropped an admin's CPU shares is undone without
   const token = await createToken(shop, 'ci');
   assert.match(await shop.deploy({ ...BY_ADMIN, api: api('crash') }, { token }), /^rolled-back/);
   assert.deepEqual(containerOf(stored(shop, 'api').spec).capabilityAdd, ['CAP_NET_ADMIN']);
+});
+
+test("[TOK32] [RLS150] a release that has dropped an admin's setting and limited a route is undone", async () => {
+  const shop = await Shop.open(BY_ADMIN);
+  const token = await createToken(shop, 'ci');
+  const routes = [{ host: 'shop.test', port: 80, tls: 'off', allow: ['10.0.0.0/8'] }];
+  const services = { ...BY_ADMIN, web: { ...web('crash'), 'x-skein': { routes } } };
+  assert.match(await shop.deploy(services, { token }), /^rolled-back/);
+  const { spec } = stored(shop, 'web');
+  assert.deepEqual(containerOf(spec).capabilityAdd, ['CAP_NET_ADMIN']);
+  assert.deepEqual(routesIn([spec])[0]?.allow, ['10.0.0.0/8']);
+});
+
+const tool = (action: string) => ({
+  tool: {
+    ...api('crash'),
+    deploy: {
+      replicas: 2,
+      update_config: { failure_action: action, parallelism: 1, delay: '5s' },
+    },
+  },
+});
+
+test('[TOK80] a deployer cannot make the leader restore a mount that an admin has removed', async () => {
+  const volumes = ['/srv/keys:/keys:ro'];
+  const shop = await Shop.open({ tool: { ...api('1'), volumes, deploy: { replicas: 2 } } });
+  const token = await createToken(shop, 'ci');
+  assert.match(await shop.deploy(tool('pause')), /^paused/);
+  const result = await shop.deploy(tool('rollback'), { token });
+  await shop.settle();
+  assert.deepEqual(containerOf(stored(shop, 'tool').spec).mounts, [], result);
+  assert.match(
+    result,
+    /cannot update service shop_tool: .*\/srv\/keys.*an admin must deploy this once/,
+  );
+  const fixed = { tool: { ...tool('rollback').tool, image: 'api:2' } };
+  assert.equal(await shop.deploy(fixed, { token }), 'ok');
 });
 
 test('[TOK33] a release that stays says whether its rollback needs an admin', async () => {

@@ -31,7 +31,10 @@ import { Code, RpcError } from '../../../src/shared/rpc/errors.ts';
 import { containerOf, withTask } from '../../../src/shared/spec/edit.ts';
 import { readStack } from '../../../src/shared/stack/in-memory.ts';
 import type { ListBackupsResponse } from '../../../src/shared/wire/gen/backups.ts';
-import { ListRouteChecksResponse } from '../../../src/shared/wire/gen/edge.ts';
+import {
+  ListEntryNodesResponse,
+  ListRouteChecksResponse,
+} from '../../../src/shared/wire/gen/edge.ts';
 import type { Task } from '../../../src/shared/wire/gen/objects.ts';
 import { ManagerFeatures } from '../../../src/shared/wire/gen/operations.ts';
 import { ServiceConditionList, ServiceCondition } from '../../../src/shared/wire/gen/problems.ts';
@@ -57,7 +60,8 @@ export type DeployOptions = Partial<DriverOptions> & {
   /** Its calls pass the gate. */
   readonly token?: ApiToken;
   readonly prune?: boolean;
-  readonly onPlan?: (plan: Plan) => void;
+  /** May throw to cancel the deploy. */
+  readonly onPlan?: (plan: Plan) => void | Promise<void>;
   /** Is given each call that the client has made. True ends the client, without an unlock. */
   readonly endsAfter?: (method: string) => boolean;
 };
@@ -117,7 +121,10 @@ export class Shop {
       implement('Mounts', {
         ListServiceData: () => ({ services: stage.store.view(listServiceData), guardedPaths: [] }),
       }),
-      implement('Edge', { ListRouteChecks: () => this.#checkRoute() }),
+      implement('Edge', {
+        ListRouteChecks: () => this.#checkRoute(),
+        ListEntryNodes: () => ListEntryNodesResponse.create(),
+      }),
       implement('Problems', { ListServiceConditions: () => this.#conditions() }),
       implement('Releases', {
         ListReleases: ({ stack }) => list(context, stack),
@@ -148,6 +155,12 @@ export class Shop {
     await shop.nodes.open();
     assert.equal(await shop.deploy({ web: web('1'), api: api('1'), ...more }), 'ok');
     return shop;
+  }
+
+  /** For ports that every node publishes. */
+  async createIngress(): Promise<void> {
+    const spec = { annotations: { name: 'ingress' }, ingress: true };
+    await this.nodes.during(this.connect().control.CreateNetwork({ spec }));
   }
 
   /** The images of the containers that run. */
@@ -224,7 +237,7 @@ export class Shop {
         { onLeft: ({ number }) => void this.advised.push(number) },
       );
       const plan = await replan();
-      onPlan?.(plan);
+      await onPlan?.(plan);
       await driver.deploy({ desired, plan, replan });
       return 'ok';
     } catch (error) {

@@ -1,8 +1,8 @@
 /** Where the services of a cluster on this machine are found: the last thing that `skein up` says. */
-import { protocolWord } from '../../../shared/model/networks/port-options.ts';
+import { protocolWord, portAddresses } from '../../../shared/model/networks/port-options.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import { PortConfigProtocol, type PortConfig } from '../../../shared/wire/gen/types.ts';
-import { portAddresses, portsOfService } from '../../../shared/client/diagnosis/published-ports.ts';
+import { portsOfService } from '../../../shared/client/diagnosis/published-ports.ts';
 
 /** By the port that the program has: what a browser is not made for is shown without a scheme. */
 const NOT_HTTP = new Set([

@@ -285,20 +285,23 @@ describe('releases', { concurrency: 10 }, () => {
     assert.match(reason, /^release 2 failed and was rolled back: service alone_new /);
   });
 
-  test('[OPT15] an automatic rollback names the restriction that it undoes, and needs no second one', async () => {
+  test('[RLS150] [OPT15] an automatic rollback keeps a new allow, and names the sign-on that it undoes', async () => {
     await using project = await openProject(socket);
-    await project.deploy(routed('undone.test:80', '200ms'), 'undone');
+    await project.deploy(routed('undone.test:80,auth-forward=http://web/old', '200ms'), 'undone');
     const terminal = new FakeTerminal();
     const file = await project.write(
       'compose.yaml',
-      routed('undone.test:80,allow=::1', '30s', CRASH),
+      routed('undone.test:80,auth-forward=http://web/new,allow=::1', '30s', CRASH),
     );
     await assert.rejects(
       project.run('stack:deploy', ['-c', file, '--resolve-image=never', 'undone'], terminal),
       { exitCode: 5 },
     );
-    assert.match(terminal.stderr, /route undone.test loses its allow, and becomes public/);
-    await assert.rejects(project.run('stack:rollback', ['undone']), /release, 1, already runs/);
+    assert.match(terminal.stderr, /route undone.test returns to its earlier auth/);
+    await assert.rejects(
+      project.run('stack:rollback', ['undone']),
+      /route undone.test loses its allow/,
+    );
   });
 
   longTest('after two bad releases, the suggested command returns to the good one', async () => {

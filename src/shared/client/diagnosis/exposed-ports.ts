@@ -2,7 +2,7 @@
 import { hasComposeDefaults } from '../../model/compose-defaults.ts';
 import { ALL_ADDRESSES, defaultAddresses } from '../../model/networks/default-address.ts';
 import { closingTarget, DOCKER_USER, type MappedPort } from '../../model/networks/docker-user.ts';
-import { portLabel, protocolWord } from '../../model/networks/port-options.ts';
+import { portLabel, protocolWord, portAddresses } from '../../model/networks/port-options.ts';
 import { isLoopback } from '../../model/nodes/engines.ts';
 import { labelledRoutes } from '../../model/routes/http-routes.ts';
 import type { Node } from '../../wire/gen/objects.ts';
@@ -14,7 +14,6 @@ import {
   PortConfigPublishMode,
 } from '../../wire/gen/types.ts';
 import { nodeName, skeinCommand } from './diagnosis.ts';
-import { portAddresses } from './published-ports.ts';
 
 export type Hosts = {
   readonly nodes: readonly Node[];

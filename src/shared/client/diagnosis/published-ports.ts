@@ -4,7 +4,7 @@
  */
 import { isEngineNode } from '../../model/nodes/engines.ts';
 import { hostIdOf } from '../../model/nodes/plugins.ts';
-import { addressesOf, isWildcard, portOptionsOf } from '../../model/networks/port-options.ts';
+import { isWildcard, portAddresses } from '../../model/networks/port-options.ts';
 import type { Node, Service } from '../../wire/gen/objects.ts';
 import type { NodePorts, PortState } from '../../wire/gen/routes.ts';
 import { type PortConfig, PortConfigPublishMode } from '../../wire/gen/types.ts';
@@ -37,15 +37,6 @@ export const portsOfService = ({ spec, endpoint }: Service): readonly PortConfig
 
 const meshPorts = (service: Service): readonly PortConfig[] =>
   portsOfService(service).filter(isMeshPort);
-
-/** The addresses of each node on which a port is published; one empty string for all. */
-export function portAddresses(
-  { spec }: Pick<Service, 'spec'>,
-  port: PortConfig,
-): readonly string[] {
-  const addresses = addressesOf(portOptionsOf(spec.annotations.labels, port));
-  return addresses.length === 0 ? [''] : addresses;
-}
 
 const hasMesh = (node: Node): boolean => hasFact(node, FACTS.mesh);
 

@@ -2,7 +2,11 @@
  * Options of a published port that SwarmKit's port configuration lacks. They are stored in one service label per
  * port, which Docker's tools preserve: `com.skein.port.8080/tcp: "address=127.0.0.1 proxy-protocol balance=local"`.
  */
-import { type PortConfigProtocol, PortConfigPublishMode } from '../../wire/gen/types.ts';
+import {
+  type PortConfig,
+  type PortConfigProtocol,
+  PortConfigPublishMode,
+} from '../../wire/gen/types.ts';
 import { keepsClientAddress } from './client-address.ts';
 import { parseTimerMs } from '../quantities.ts';
 import type { Service } from '../../wire/gen/objects.ts';
@@ -83,6 +87,15 @@ export const addressesOf = ({
   otherAddresses,
 }: Pick<PortOptions, 'address' | 'otherAddresses'>): readonly string[] =>
   address === '' ? [] : [...otherAddresses, address];
+
+/** The addresses of each node on which a port is published; one empty string for all. */
+export function portAddresses(
+  { spec }: Pick<Service, 'spec'>,
+  port: PortConfig,
+): readonly string[] {
+  const addresses = addressesOf(portOptionsOf(spec.annotations.labels, port));
+  return addresses.length === 0 ? [''] : addresses;
+}
 
 /** Where a node with these publish addresses listens for a port. `0.0.0.0` means their IPv4 part, and never more. */
 export function listenAddresses(

@@ -5,6 +5,7 @@ import type { ServiceSpec } from '../../wire/gen/specs.ts';
 import { UpdateStatusUpdateState, type Version } from '../../wire/gen/types.ts';
 import { isJob } from '../checks/service-checks.ts';
 import { replacesRunningTasks } from './dirty.ts';
+import { specAfterFailure } from './restrictions.ts';
 import { isStopped, startedSpec, stoppedSpec, withoutStaleStop } from '../stopped.ts';
 import { withStall } from './update-stall.ts';
 
@@ -19,6 +20,16 @@ export function updatedService(stored: Service, wanted: ServiceSpec, version: Ve
   }
   const started = { ...stored, spec: startedSpec(stored.spec) };
   return { ...withSpec(started, startedSpec(spec), version), spec };
+}
+
+/** An automatic rollback drops the failed spec, apart from its restrictions (RLS150). */
+export function withFailedUpdateUndone(stored: Service): Service {
+  const { meta, previousSpec, previousSpecVersion } = stored;
+  if (previousSpec === undefined) return stored;
+  const spec = specAfterFailure(stored.spec, previousSpec);
+  // Tasks of the previous version count as up to date, so another spec needs another version.
+  const specVersion = spec === previousSpec ? previousSpecVersion : meta.version;
+  return { ...stored, spec, specVersion, previousSpec: undefined, previousSpecVersion: undefined };
 }
 
 function withSpec(stored: Service, spec: ServiceSpec, version: Version): Service {

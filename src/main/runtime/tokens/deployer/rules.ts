@@ -7,6 +7,9 @@ import {
   type ReferenceKind,
   specReferences,
 } from '../../../../shared/model/services/spec-references.ts';
+import { updateConfigOf } from '../../../../shared/model/services/routed-updates.ts';
+import { hasDefaultAction, wantsRollback } from '../../../../shared/model/services/undo-rule.ts';
+import { updatedService } from '../../../../shared/model/services/updated-service.ts';
 import { found, invalidArgument, required } from '../../../../shared/rpc/refusals.ts';
 import type { Method } from '../../../../shared/rpc/service.ts';
 import { withContainer } from '../../../../shared/spec/edit.ts';
@@ -58,6 +61,17 @@ const storedService = ({ services }: Ownership, id: string): Service =>
 const checkRollback = (own: Ownership, { spec, previousSpec = spec }: Service): void =>
   checkService(own, previousSpec, restoredBy(own, previousSpec) ?? spec);
 
+const reactionOf = (spec: ServiceSpec) => [updateConfigOf(spec, 'update'), hasDefaultAction(spec)];
+
+/** An unfinished update keeps its rollback target, so new update settings could make the leader restore that (TOK80). */
+function checkFailureAction(own: Ownership, spec: ServiceSpec): void {
+  const stored = own.services.find((each) => each.spec.annotations.name === spec.annotations.name);
+  if (stored === undefined || !wantsRollback(spec)) return;
+  if (deepEqual(reactionOf(spec), reactionOf(stored.spec))) return;
+  const { previousSpec } = updatedService(stored, spec, stored.meta.version);
+  checkRollback(own, { ...stored, previousSpec });
+}
+
 /** A deployer cannot read the stored registry login, so it is kept here. It is not for other repositories. */
 function withStoredLogin(spec: ServiceSpec, stored: ServiceSpec): ServiceSpec {
   const [next, before] = [spec.task.runtime, stored.task.runtime];
@@ -75,6 +89,7 @@ function checkWrite(
 ): ServiceSpec {
   const restored = restoredBy(own, spec);
   checkService(own, spec, restored ?? stored, isPlanned);
+  checkFailureAction(own, spec);
   return withStoredLogin(withStoredLogin(spec, stored ?? spec), restored ?? spec);
 }
 

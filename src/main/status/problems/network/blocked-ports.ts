@@ -1,9 +1,7 @@
 /** Published ports and routes that a host's firewall blocks, probably by mistake (PRB92). */
 import { nodeName } from '../../../../shared/client/diagnosis/diagnosis.ts';
-import {
-  portAddresses,
-  portsOfService,
-} from '../../../../shared/client/diagnosis/published-ports.ts';
+import { portsOfService } from '../../../../shared/client/diagnosis/published-ports.ts';
+import { portAddresses } from '../../../../shared/model/networks/port-options.ts';
 import { advertisedAddress } from '../../../../shared/model/nodes/engines.ts';
 import { routesOf } from '../../../../shared/model/routes/http-routes.ts';
 import { entryNodeTest, trustedProxiesOf } from '../../../../shared/model/routes/https-settings.ts';

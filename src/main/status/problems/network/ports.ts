@@ -2,12 +2,15 @@
 import { nodeNames, skeinCommand } from '../../../../shared/client/diagnosis/diagnosis.ts';
 import {
   diagnosePorts,
-  portAddresses,
   PortMesh,
   portsOfService,
   diagnoseRefusals,
 } from '../../../../shared/client/diagnosis/published-ports.ts';
-import { hasPortAddress, portLabel } from '../../../../shared/model/networks/port-options.ts';
+import {
+  hasPortAddress,
+  portAddresses,
+  portLabel,
+} from '../../../../shared/model/networks/port-options.ts';
 import { isEngineNode } from '../../../../shared/model/nodes/engines.ts';
 import { ANY_ROUTE } from '../../../../shared/model/routes/http-routes.ts';
 import {

@@ -575,9 +575,10 @@ const routed = (route: string) => ({
 test('[PRB4] an automatic rollback names the restriction that it has undone', async () => {
   const fleet = new Watched();
   const update = { failureAction: UpdateConfigFailureAction.ROLLBACK };
-  await fleet.deploy('v1', routed('a.test:80'), 5000);
-  await fleet.deploy('crash 100', { ...routed('a.test:80,allow=::1'), update }, 60_000);
-  assert.match(fleet.only.reason, /; route a.test loses its allow, and becomes public/);
+  await fleet.deploy('v1', routed('a.test:80,auth-forward=http://old/'), 5000);
+  const next = routed('a.test:80,auth-forward=http://new/');
+  await fleet.deploy('crash 100', { ...next, update }, 60_000);
+  assert.match(fleet.only.reason, /; route a.test returns to its earlier auth and allow/);
 });
 
 test('[PRB6] a service that suffers only from a down node names it', async () => {

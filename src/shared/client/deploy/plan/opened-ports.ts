@@ -1,10 +1,10 @@
 /** The lines of a plan that say which ports a service opens, and to whom (MNG171). */
 import { deepEqual } from '../../../kit/deep-equal.ts';
-import { isWildcard } from '../../../model/networks/port-options.ts';
+import { isWildcard, portAddresses } from '../../../model/networks/port-options.ts';
 import { isLoopback } from '../../../model/nodes/engines.ts';
 import { portText } from '../../../spec/syntax/ports.ts';
 import type { ServiceSpec } from '../../../wire/gen/specs.ts';
-import { portAddresses, portTexts } from '../../diagnosis/published-ports.ts';
+import { portTexts } from '../../diagnosis/published-ports.ts';
 
 function audienceOf(addresses: readonly string[]): string {
   if (addresses.some(isWildcard)) return 'everyone';

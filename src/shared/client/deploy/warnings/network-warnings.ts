@@ -7,8 +7,7 @@ import { listText } from '../../consequences/emptied.ts';
 import { isJob } from '../../../model/checks/service-checks.ts';
 import { hasComposeDefaults } from '../../../model/compose-defaults.ts';
 import { HOST_BINDING } from '../../../model/networks/default-address.ts';
-import { ALL_IPV4 } from '../../../model/networks/port-options.ts';
-import { portAddresses } from '../../diagnosis/published-ports.ts';
+import { ALL_IPV4, portAddresses } from '../../../model/networks/port-options.ts';
 
 type Attachment = { readonly network: Network; readonly aliases: readonly string[] };
 type Holder = { readonly service: Service; readonly alias: string };
