@@ -100,6 +100,8 @@ export class StepRun {
   readonly #claims: Action[] = [];
   readonly #afterwards: Action[] = [];
   readonly #openLosses: number[] = [];
+  /** The results of the commands that were given `--yes`. */
+  readonly #consented = new WeakSet<Finished>();
   #hasFaultBegun = false;
   #hasConverged = false;
   #healedMs: number | undefined;
@@ -195,6 +197,7 @@ export class StepRun {
     const line = `${manager.name}: skein ${args.join(' ')}`;
     this.#cluster.log(line);
     const result = await manager.command(...args);
+    if (args.includes('--yes')) this.#consented.add(result);
     this.#cluster.log(
       `${line}: exit code ${result.code}\n${result.stdout}${result.stderr}`
         .trim()
@@ -289,9 +292,13 @@ export class StepRun {
     this.#afterwards.push(action);
   }
 
-  /** A command has said that it discards the writes since `startMs`. If it has failed, its operation may still continue. */
-  statesLoss(startMs: number, { code }: Finished): void {
-    if (code === 0) this.#cluster.seen.statedLosses.push({ startMs, endMs: Date.now() });
+  /**
+   * A command has said that it discards the writes since `startMs`, which excuses their loss only after `--yes`.
+   * If it has failed, its operation may still continue.
+   */
+  statesLoss(startMs: number, result: Finished): void {
+    if (!this.#consented.has(result)) return;
+    if (result.code === 0) this.#cluster.seen.statedLosses.push({ startMs, endMs: Date.now() });
     else this.#openLosses.push(startMs);
   }
 
@@ -301,11 +308,12 @@ export class StepRun {
     this.#cluster.seen.measurements.push(`${this.#step.text}: ${text}`);
   }
 
-  /** Only the alert's own words excuse the loss of orders in an automatic failover. */
+  /** The volume's setting is the consent to an automatic failover, and its alert says which orders may be lost. */
   async #confirmFailover(): Promise<void> {
     const cluster = this.#cluster;
     const { failedOver } = await cluster.volume();
     if (failedOver === undefined) return;
+    assert.ok(cluster.isLeased, 'the volume has failed over by itself without --failover=auto');
     const reason = await until(
       'its alert arrives',
       RETRY_MS,

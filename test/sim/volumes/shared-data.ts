@@ -9,6 +9,7 @@ import {
   TaskState,
   UpdateConfigUpdateOrder,
 } from '../../../src/shared/wire/gen/types.ts';
+import { type Harm, isExcused } from '../../support/excused-harms.ts';
 import type { VolumeCluster } from './cluster.ts';
 import { type Container, mountsOf, type SimulatedEngine } from './engine.ts';
 
@@ -34,7 +35,7 @@ export class SharedData {
   readonly #trueUntilMs = new Map<string, number>();
   /** By data: what the next task must find. For a directory, which never moves, that is its node. */
   readonly #latest = new Map<string, string | undefined>();
-  /** The data about whose loss the user was warned, or of which each node had its own from the start. */
+  /** The data whose loss is excused, or of which each node had its own from the start. */
   readonly #excused = new Set<string>();
   /** By service ID and slot. */
   readonly #lastStarted = new Map<string, Task>();
@@ -54,12 +55,23 @@ export class SharedData {
     this.#write();
   }
 
+  /** The user answers yes to each dangerous change. Nobody is asked about the other warnings. */
   noteWarnings(consequences: readonly Consequence[]): void {
-    for (const { code, data, text } of consequences) {
+    for (const consequence of consequences) {
+      const { data, text, dangerous } = consequence;
       this.#cluster.world.note(`warning: ${text}`);
-      if (code === 'discarded' || (!this.#isLabelled && text.includes('separate')))
+      const harm = this.#harmOf(consequence);
+      if (harm !== undefined && (dangerous || isExcused(harm)))
         this.#excused.add(data.replace(/.*\//, ''));
     }
+  }
+
+  #harmOf({ code, text }: Consequence): Harm | undefined {
+    if (code === 'discarded')
+      return 'an update leaves an anonymous volume behind, and is no dangerous change';
+    return !this.#isLabelled && text.includes('separate')
+      ? "further replicas of a service with Swarm's defaults get separate data"
+      : undefined;
   }
 
   check(engine: SimulatedEngine, { task }: Container): void {
@@ -146,7 +158,7 @@ export class SharedData {
     assert.equal(elsewhere?.id, undefined, `${starts} while ${elsewhere?.id} writes to ${data}`);
   }
 
-  /** An unchanged restart on the same node keeps the volume. Any other loss needs a warning. */
+  /** An unchanged restart on the same node keeps the volume. Any other loss needs an excuse. */
   #checkAnonymous(engine: SimulatedEngine, task: Task, data: string): void {
     const last = this.#lastStarted.get(`${task.serviceId}.${task.slot}`);
     if (last === undefined || task.annotations.labels['com.skein.volumes-from'] === last.id) return;

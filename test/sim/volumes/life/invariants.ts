@@ -1,9 +1,10 @@
 /**
- * The two invariants, judged from the disks and from what commands and problems have said:
+ * The two invariants, judged from the disks and from what the user has agreed to:
  * no task starts on empty or older data while newer data exists, and no data disappears.
  */
 import assert from 'node:assert/strict';
 import type { Found } from '../../../../src/main/status/problems/source.ts';
+import { type Harm, isExcused } from '../../../support/excused-harms.ts';
 import type { World } from '../../world.ts';
 import { type Container, mountsOf } from '../engine.ts';
 import type { Host, Place } from './host.ts';
@@ -12,13 +13,19 @@ import type { Write, Writes } from './writes.ts';
 
 /** How long a problem may take to say that a task has started without its data. */
 const PROBLEM_MS = 60_000;
-/** Only these kinds may be left on a lost node without a command, and these problems then say so. */
-const LOSS_CODES: Partial<Record<Kind, string>> = {
-  "an image's VOLUME": 'data-left-behind',
-  'a sent directory': 'volume-diverged',
+/** Only these kinds may be left on a lost node without a command, and these problems must then say so. */
+const LOSSES: Partial<Record<Kind, { readonly harm: Harm; readonly code: string }>> = {
+  "an image's VOLUME": {
+    harm: 'a task starts on another node without its anonymous volume',
+    code: 'data-left-behind',
+  },
+  'a sent directory': {
+    harm: 'a task starts on another node without what a container wrote to a sent directory',
+    code: 'volume-diverged',
+  },
 };
 
-/** What a command has said about a volume's writes. It also holds for those that are made while it is carried out. */
+/** What a question that the user has answered says about a volume's writes. It also holds for those that are made while it is carried out. */
 export type Statement = {
   readonly part: Part;
   /** Whether the tasks will not see the write. */
@@ -40,7 +47,7 @@ type Around = {
   readonly count: (what: string) => void;
 };
 
-/** A start without the newest data, which no command has announced. */
+/** A start without the newest data, which a problem has yet to announce. */
 type Suspicion = { readonly part: Part; readonly text: string; readonly untilMs: number };
 
 const titleOf = ({ host, name, directory }: Place): string =>
@@ -122,6 +129,8 @@ export class Invariants {
       const text =
         `${service} starts on ${host.id} with ${found.size === 0 ? 'empty' : 'older'} data (${part.kind}): it lacks ` +
         `${rangeOf(missed)}, which ${holders.map(titleOf).join(', ') || 'a backup'} has`;
+      const loss = LOSSES[part.kind];
+      assert.ok(loss && isExcused(loss.harm), `${text}, and the user has not agreed to that`);
       world.note(`suspicious: ${text}`);
       this.#suspicions.push({ part, text, untilMs: world.nowMs + PROBLEM_MS });
       for (const write of missed) write.isGivenUp = true;
@@ -136,10 +145,10 @@ export class Invariants {
     this.#suspicions = this.#suspicions.filter(({ part, text, untilMs }) => {
       const problem = problems.find(
         ({ code, name }) =>
-          code === LOSS_CODES[part.kind] && (name === part.name || project.partOf(name) === part),
+          code === LOSSES[part.kind]?.code && (name === part.name || project.partOf(name) === part),
       );
       if (problem !== undefined) count(`a start that ${problem.code} explains (${part.kind})`);
-      else assert.ok(world.nowMs < untilMs, `${text}, and no command or problem has said so`);
+      else assert.ok(world.nowMs < untilMs, `${text}, and no problem has said so`);
       return problem === undefined;
     });
   }
