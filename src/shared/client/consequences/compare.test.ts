@@ -162,20 +162,3 @@ test("[CHG34] a restart or a removal says that it ends a job's run", () => {
     assert.deepEqual(consequences(specFacts(services), change), []);
   }
 });
-
-test('[CHG41] a removal names the remaining services that depend on it', () => {
-  const specs = specsOf({
-    migrate: { image: 'a' },
-    web: { image: 'a', depends_on: { migrate: { condition: 'service_completed_successfully' } } },
-  });
-  const services = specs.map((spec) => Service.create({ id: spec.annotations.name, spec }));
-  const warned = (names: readonly string[], deploy?: object) => {
-    const actions = names.map((service) => ({ service, verb: 'remove' }));
-    const found = consequences(specFacts(services), PlannedChange.create({ actions, deploy }));
-    return found.map(({ code, service, dangerous }) => [code, service, dangerous]);
-  };
-  assert.deepEqual(warned(['s_migrate']), [['dependency-removed', 's_web', false]]);
-  assert.deepEqual(warned(['s_web']), []);
-  assert.deepEqual(warned(['s_migrate', 's_web']), []);
-  assert.deepEqual(warned(['s_migrate'], {}), []);
-});

@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Consequence } from '../../../../shared/wire/gen/consequences.ts';
-import { withNeeds } from '../../../../shared/model/depends-on.ts';
 import { NodeSpecAvailability } from '../../../../shared/wire/gen/specs.ts';
 import {
   Placement,
@@ -93,14 +92,6 @@ const withEndedTask = (state: State): State => ({
   ),
 });
 
-const needing = (name: string) => (state: State) => ({
-  ...state,
-  services: state.services.map((each) => {
-    const labels = withNeeds({}, each.id === 'db0' ? [{ name, condition: 'completed' }] : []);
-    return { ...each, spec: { ...each.spec, annotations: { ...each.spec.annotations, labels } } };
-  }),
-});
-
 test('[PAT1] a server is due for an upgrade, for a change since its boot, or for the end of an earlier run', () => {
   const world = new World({ servers: [CURRENT, CURRENT, CURRENT, DUE], volumes: [] });
   world.server('s1').hasChangedSinceBoot = true;
@@ -159,15 +150,6 @@ test('[PAT3] data waits for its server unless it can move to a standby that is d
 test('[PAT3] a migration that shares the volume rules out a move only while it runs', () => {
   const layout = { servers: [DUE, CURRENT, CURRENT], volumes: [{ home: 0, standby: 1 }] };
   assert.deepEqual(outline(planOf(layout, { state: withEndedTask })), ['s0 data0>s1']);
-});
-
-test('[PAT4] the plan refuses to stop a service whose dependency was removed', () => {
-  const layout = { servers: [DUE, CURRENT, CURRENT], volumes: [{ home: 0, standby: 1 }] };
-  assert.deepEqual(planOf(layout, { state: needing('web') }).obstacles, []);
-  assert.match(
-    planOf(layout, { state: needing('migrate') }).obstacles.join(),
-    /^s0: service db0 would not start again, because it depends on migrate, which was removed/,
-  );
 });
 
 test("[PAT3] a standby's failed check rules out a move, unless the standby is drained for its own turn", () => {

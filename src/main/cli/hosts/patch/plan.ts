@@ -5,7 +5,6 @@ import { ANONYMOUS } from '../../../../shared/model/data/node-data.ts';
 import { completeCopiesOf } from '../../../../shared/model/data/volume-moves.ts';
 import { shareTask, tiedGroups } from '../../../../shared/model/data/volume-siblings.ts';
 import { isSticky } from '../../../../shared/model/data/volumes.ts';
-import { needsOf } from '../../../../shared/model/depends-on.ts';
 import { isAvailable } from '../../../../shared/model/nodes/node-status.ts';
 import { isDrained } from '../../../../shared/model/states.ts';
 import type { Consequence } from '../../../../shared/wire/gen/consequences.ts';
@@ -189,22 +188,6 @@ function candidateOf(server: Server, situation: Situation): Candidate {
   };
 }
 
-/** The new tasks of such a service would wait for ever. */
-function missingDependencies(state: State, node: Node): readonly string[] {
-  const names = new Set(state.services.map(({ spec }) => spec.annotations.name.toLowerCase()));
-  const own = new Set(tasksOn(state, node).map(({ serviceId }) => serviceId));
-  return state.services
-    .filter((service) => own.has(service.id) && isRestarted(service))
-    .flatMap(({ spec: { annotations } }) =>
-      needsOf(annotations.labels)
-        .filter(({ name }) => !names.has(name.toLowerCase()))
-        .map(
-          ({ name }) =>
-            `service ${annotations.name} would not start again, because it depends on ${name}, which was removed; deploy its stack first`,
-        ),
-    );
-}
-
 function obstaclesOf(step: Step, steps: readonly Step[], situation: Situation): readonly string[] {
   const { node, reboots, drains, consequences } = step;
   const { state, hasAutolock } = situation;
@@ -216,7 +199,6 @@ function obstaclesOf(step: Step, steps: readonly Step[], situation: Situation): 
       ? 'with autolock, a manager stays locked after a reboot; patch it by hand (docs/guides/upgrades.md)'
       : undefined,
     isNext ? whyQuorumNeeds(state.managers, node)?.replaceAll('\n', ' ') : undefined,
-    ...missingDependencies(state, node),
     ...(drains ? consequences : []).map(({ severity, text }) =>
       severity === 'refusal' ? text : undefined,
     ),

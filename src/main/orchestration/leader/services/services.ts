@@ -86,6 +86,7 @@ export class Services implements Controller {
       if (change.kind === 'resource') this.#onResource(change, enqueue);
       if (change.kind === 'node' && concernsSlots(change)) {
         const isBack = change.action === 'update' && isUnresponsive(change.old);
+        this.#waits.onNode(enqueue);
         enqueue((isBack ? backKey : nodeKey)(change.object.id));
       }
       if (change.kind !== 'task' || change.object.serviceId === '') continue;

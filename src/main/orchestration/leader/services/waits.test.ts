@@ -171,19 +171,85 @@ test('[SVC20] a waiting task reports a dependency that has failed, never complet
   assert.equal(fleet.running(), 1, 'another run of the job completes');
 });
 
-test('[SVC21] running tasks continue when their dependency is removed, but a replacement waits', async () => {
+/** Two replicas of `web` run, and depend on `db`. */
+async function webWithDb(): Promise<Fleet> {
   const fleet = new Fleet();
   void fleet.apply('a', replicas(1), 'db');
   void fleet.apply('a', waiting({ db: 'healthy' }));
+  await fleet.pass(20_000);
+  assert.equal(fleet.running(), 2);
+  return fleet;
+}
+
+function crash(fleet: Fleet, name: string): void {
+  const rows = fleet.store.head((view) => view.tasks.byService(name));
+  const { id } = rows.find(({ state }) => state === TaskState.RUNNING) ?? assert.fail();
+  fleet.endTask(id, TaskState.FAILED);
+}
+
+const LOSSES: Readonly<Record<string, (fleet: Fleet) => unknown>> = {
+  'was removed': (fleet) => remove(fleet, 'db'),
+  'has no replicas': (fleet) => fleet.apply('a', replicas(0), 'db'),
+  'keeps failing': (fleet) => {
+    fleet.rejects = ({ serviceId }) => serviceId === 'db';
+    crash(fleet, 'db');
+  },
+};
+
+for (const [what, lose] of Object.entries(LOSSES)) {
+  test(`[SVC21] [SVC133] [SVC134] tasks continue, and are replaced, if their dependency ${what}`, async () => {
+    const fleet = await webWithDb();
+    void lose(fleet);
+    await fleet.pass(20_000);
+    assert.equal(fleet.running(), 2);
+    crash(fleet, 'web');
+    await fleet.pass(1000);
+    assert.equal(fleet.running(), 1);
+    await fleet.pass(20_000);
+    assert.equal(fleet.running(), 2, fleet.print());
+  });
+
+  test(`[SVC74] the old version restarts while an update waits for a dependency that ${what}`, async () => {
+    const fleet = await webWithDb();
+    void lose(fleet);
+    await fleet.pass(20_000);
+    void fleet.apply('b', waiting({ db: 'healthy' }));
+    await fleet.pass(5000);
+    for (const id of fleet.wanted) {
+      const { state } = fleet.store.head((view) => view.tasks.get(id)) ?? assert.fail();
+      if (state === TaskState.RUNNING) fleet.endTask(id, TaskState.FAILED);
+    }
+    await fleet.pass(20_000);
+    assert.deepEqual([fleet.running('a') > 0, fleet.running('b')], [true, 0], fleet.print());
+  });
+}
+
+test('[SVC133] a replacement waits for a dependency that is starting, until that fails', async () => {
+  const fleet = await webWithDb();
+  void fleet.apply('late 600000', replicas(1), 'db');
   await fleet.pass(5000);
-  assert.equal(fleet.running(), 2);
-  await remove(fleet, 'db');
-  await fleet.pass(20_000);
-  assert.equal(fleet.running(), 2);
-  fleet.endTask(fleet.wanted[0] ?? '', TaskState.FAILED);
-  await fleet.pass(20_000);
-  assert.equal(fleet.running(), 1);
-  void fleet.apply('a', replicas(1), 'db');
+  crash(fleet, 'web');
+  await fleet.pass(60_000);
+  assert.ok(printed(fleet).includes('ready: waits for db to be healthy'), fleet.print());
+  await fleet.write((tx) => {
+    for (const row of tx.tasks.byService('db').filter(({ state }) => state === TaskState.STARTING)) {
+      const status = { ...row.status(), state: TaskState.FAILED, message: 'starting' };
+      tx.tasks.patch(row.id, { status });
+    }
+  });
+  await fleet.pass(5000);
+  assert.equal(fleet.running(), 2, fleet.print());
+});
+
+test('[SVC133] a replacement waits for a migration that has not succeeded, until that is removed', async () => {
+  const fleet = await webWithDb();
+  void fleet.apply('crash 100', job(1), 'migrate');
+  void fleet.apply('a', waiting({ migrate: 'completed' }));
+  await fleet.pass(5000);
+  crash(fleet, 'web');
+  await fleet.pass(60_000);
+  assert.equal(fleet.running(), 1, fleet.print());
+  await remove(fleet, 'migrate');
   await fleet.pass(5000);
   assert.equal(fleet.running(), 2, fleet.print());
 });

@@ -1,6 +1,7 @@
 /**
- * Tracks services' dependencies. New tasks prepare, and start once all dependencies are met. The
- * state is a cache, recomputed when a dependency changes.
+ * Tracks services' dependencies. New tasks prepare, and start once all dependencies are met.
+ * Replacements wait for fewer of them (SVC133). The state is a cache, recomputed when a
+ * dependency changes.
  */
 import { deepEqual } from '../../../../shared/kit/deep-equal.ts';
 import { circleOf, circleText, type Need, needsOf } from '../../../../shared/model/depends-on.ts';
@@ -25,8 +26,11 @@ import { isOf } from './records.ts';
 import type { Part } from '../rows.ts';
 import { volumeHolderIn } from '../volumes/anonymous.ts';
 import type { ServiceSpec, TaskSpec } from '../../../../shared/wire/gen/specs.ts';
-import { hasCompletedFor } from '../../../../shared/client/deploy/plan/completed-for.ts';
-import { isWanted } from '../../../../shared/model/states.ts';
+import { dependentDigest, hasCompletedFor } from '../../../../shared/client/deploy/plan/completed-for.ts';
+import { isJob } from '../../../../shared/model/checks/service-checks.ts';
+import { isDead, isKept, isLive, isWanted } from '../../../../shared/model/states.ts';
+import type { Slot } from './core/plan-slot.ts';
+import { isOnItsWay } from './on-its-way.ts';
 import { needsBehindJobs, startsOnRestoredData } from './restored-needs.ts';
 
 type Labels = Service['spec']['annotations']['labels'];
@@ -41,16 +45,39 @@ type Waiting = {
   /** IDs of the services that it depends on. */
   readonly ids: Set<string>;
   /**
-   * The specs of the jobs that block new tasks. Empty if a dependency of another kind blocks them
-   * too.
+   * The specs of the jobs that block replacements. Undefined if a dependency of another kind blocks
+   * them too.
    */
-  jobs: readonly ServiceSpec[];
+  jobs: readonly ServiceSpec[] | undefined;
   /**
    * The message that says what new tasks wait for: empty if nothing, undefined until it was
    * checked.
    */
   text: string | undefined;
+  /** The same for replacements, which wait only for migrations and for services that are on their way. */
+  replacementText: string;
 };
+
+type SlotWait = Pick<Slot, 'obstacle' | 'isInForce'>;
+
+/**
+ * Whether a slot's next task takes the place of one of the same version, and of no other that is
+ * still live. A forced restart or another placement is the same version.
+ */
+function replacesSameVersion({ spec }: Service, rows: readonly TaskRow[]): boolean {
+  const isWaiting = (row: TaskRow): boolean => isLive(row) && row.desiredState === TaskState.READY;
+  const earlier = rows.filter((row) => isKept(row) && !isWaiting(row));
+  if (earlier.length === 0) return false;
+  const digest = dependentDigest(spec.task);
+  const isSame = (row: TaskRow): boolean => dependentDigest(row.shared().spec) === digest;
+  return rows.filter(isLive).every(isSame) && earlier.some(isSame);
+}
+
+/** Whether a task of this one's version is known to have started. One that was shut down does not show that. */
+const hasVersionRun = ({ specVersion }: TaskRow, rows: readonly TaskRow[]): boolean =>
+  rows.some((row) => row.specVersion === specVersion && STARTED.has(row.state));
+
+const STARTED = new Set([TaskState.STARTING, TaskState.RUNNING, TaskState.FAILED, TaskState.COMPLETE]);
 
 const STOPPED = { kind: 'failed', err: 'it was stopped before it completed' } as const;
 
@@ -119,8 +146,16 @@ export class Waits {
       row.state === TaskState.STARTING ||
       hasStartedLate(old) ||
       isServing(row, undefined) !== isServing(old, undefined);
-    if (!isStep && row.desiredState === old.desiredState) return;
-    for (const [id, { ids }] of this.#waiting) if (ids.has(row.serviceId)) enqueue(waitKey(id));
+    const mayChangeCondition = isStep || row.desiredState !== old.desiredState;
+    // These show only whether the service is on its way.
+    if (!mayChangeCondition && row.err === old.err && row.nodeId === old.nodeId) return;
+    for (const [id, { ids, text }] of this.#waiting)
+      if (ids.has(row.serviceId) && (mayChangeCondition || text !== '')) enqueue(waitKey(id));
+  }
+
+  /** Enqueues the services that wait, because a node decides whether a dependency is on its way. */
+  onNode(enqueue: Enqueue): void {
+    for (const [id, { text }] of this.#waiting) if (text !== '') enqueue(waitKey(id));
   }
 
   /**
@@ -146,15 +181,24 @@ export class Waits {
     return (isCurrent ? waiting.text : undefined) ?? 'waiting while dependencies are checked';
   }
 
-  /**
-   * Returns a test for whether an old task may restart while new tasks wait for a job. Undefined
-   * unless the service awaits a job.
-   */
-  inForceTest(service: Service): ((row: TaskRow) => boolean) | undefined {
+  /** What the new task of the slot with these tasks waits for, and whether an old one may restart meanwhile. */
+  ofSlot(view: View, service: Service, rows: readonly TaskRow[]): SlotWait {
+    const obstacle = this.obstacle(service);
     const waiting = this.#waiting.get(service.id);
-    if (waiting?.task === undefined) return undefined;
-    const { jobs } = waiting;
-    return (row) => jobs.length > 0 && jobs.every((job) => hasCompletedFor(job, row.shared().spec));
+    if (waiting === undefined) return { obstacle };
+    if (obstacle === '' || obstacle !== waiting.text) return { obstacle, isInForce: () => false };
+    const { jobs, replacementText } = waiting;
+    const isReplaced = !isJob(service.spec) && replacesSameVersion(service, rows);
+    // Until the task has prepared, a dependency may still get under way, as after a reboot.
+    const hasPrepared = (row: TaskRow): boolean =>
+      isLive(row) && row.state >= TaskState.READY && !isDead(view.nodes.get(row.nodeId));
+    return {
+      obstacle: isReplaced && rows.some(hasPrepared) ? replacementText : obstacle,
+      isInForce: (row) =>
+        jobs !== undefined &&
+        (jobs.length > 0 || (!isReplaced && hasVersionRun(row, rows))) &&
+        jobs.every((job) => hasCompletedFor(job, row.shared().spec)),
+    };
   }
 
   /** Checks a service's dependencies, and enqueues the service if what it waits for has changed. */
@@ -163,6 +207,7 @@ export class Waits {
     if (service === undefined) return;
     const waiting = this.#of(service);
     const obstacles: string[] = [];
+    const awaited: string[] = [];
     const jobs: ServiceSpec[] = [];
     waiting.ids.clear();
     for (const need of [...waiting.needs, ...this.#restoredNeeds(waiting)]) {
@@ -170,12 +215,16 @@ export class Waits {
       if (obstacle === undefined) continue;
       obstacles.push(obstacle);
       const other = this.#leading.store.head((view) => view.services.byName(need.name));
-      if (need.condition === 'completed' && other !== undefined) jobs.push(other.spec);
+      if (other === undefined) continue;
+      const isMigration = need.condition === 'completed' && runsToEnd(other.spec);
+      if (isMigration) jobs.push(other.spec);
+      if (isMigration || (need.condition !== 'completed' && (yield* isOnItsWay(this.#leading, other))))
+        awaited.push(obstacle);
     }
-    waiting.jobs = jobs.length === obstacles.length ? jobs : [];
-    const text = waitText(obstacles);
-    if (waiting.text === text) return;
-    waiting.text = text;
+    waiting.jobs = jobs.length === awaited.length ? jobs : undefined;
+    const [text, replacementText] = [waitText(obstacles), waitText(awaited)];
+    if (waiting.text === text && waiting.replacementText === replacementText) return;
+    Object.assign(waiting, { text, replacementText });
     enqueue(serviceKey(serviceId));
     if (text === '') return;
     // Reconcile awaited start-first services again: one may have kept its old task only because
@@ -210,7 +259,8 @@ export class Waits {
     const task = awaitsJob ? service.spec.task : undefined;
     if (known !== undefined && deepEqual(known.needs, needs) && deepEqual(known.task, task))
       return known;
-    const waiting = { needs, task, jobs: [], ids: new Set<string>(), text: undefined };
+    const ids = new Set<string>();
+    const waiting = { needs, task, jobs: undefined, ids, text: undefined, replacementText: '' };
     this.#waiting.set(service.id, waiting);
     return waiting;
   }

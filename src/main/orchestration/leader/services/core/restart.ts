@@ -108,15 +108,19 @@ export function restartOf(
   return { again, createAtMs: endMs, startAtMs: endMs + delayMs };
 }
 
+const lastedMsOf = (row: TaskRow): number =>
+  neverRan(row) ? 0 : lastReportMs(row) - row.createdAtMs;
+
+/** Whether a task that has ended ran for too long to be part of a crash loop. */
+export const wasSteady = (row: TaskRow): boolean => lastedMsOf(row) >= RESTART.composeSteadyMs;
+
 /** The time from a task's end until its replacement may start (SVC2, SVC102). */
 export function restartDelayMs(row: TaskRow): number {
   const { spec, serviceAnnotations } = row.shared();
-  const lastedMs = neverRan(row) ? 0 : lastReportMs(row) - row.createdAtMs;
-  const skipsDefault =
-    lastedMs >= RESTART.composeSteadyMs && hasComposeDefaults(serviceAnnotations);
+  const skipsDefault = wasSteady(row) && hasComposeDefaults(serviceAnnotations);
   return Math.max(
     durationMs(spec.restart?.delay, skipsDefault ? 0 : RESTART.delayMs),
-    lastedMs >= RESTART.steadyMs ? 0 : RESTART.delayMinMs,
+    lastedMsOf(row) >= RESTART.steadyMs ? 0 : RESTART.delayMinMs,
   );
 }
 

@@ -1,0 +1,58 @@
+/** Whether a dependency that does not run will do so without anyone's help. A replacement waits only for such a one (SVC133). */
+import { isFailoverReady } from '../../../../shared/model/data/volume-failover.ts';
+import { hasEnded, isDead, isWanted } from '../../../../shared/model/states.ts';
+import { taskCause } from '../../../../shared/model/tasks/task-cause.ts';
+import type { Service } from '../../../../shared/wire/gen/objects.ts';
+import { TaskState } from '../../../../shared/wire/gen/types.ts';
+import type { Leading } from '../../../cluster/store/controller.ts';
+import type { TaskRow, View } from '../../../cluster/store/view.ts';
+import { bindingsOf, claimantOf } from '../../../workloads/volumes/bindings.ts';
+import { isVolumeLost } from '../../../workloads/volumes/moves/wishes.ts';
+import { eachTask, type Part, rowsOf } from '../rows.ts';
+import { restartOf, wasSteady } from './core/restart.ts';
+import { type Rules, rulesOf } from './core/rules.ts';
+import { slotOf } from './core/survey.ts';
+import { endedByItself, newestFirst } from './core/tasks.ts';
+
+/** Whether a task's data is being moved, restored or failed over, or is due to fail over. */
+const awaitsItsData = (view: View, row: TaskRow): boolean =>
+  taskCause(row) === 'volume-operation' ||
+  bindingsOf(view, claimantOf(row))
+    .flatMap(({ record }) => record?.value ?? [])
+    .some((record) =>
+      record.operation === undefined
+        ? isVolumeLost(view, record) && isFailoverReady(record)
+        : record.operation.error === '',
+    );
+
+/** Whether the last attempt of this task's version in its slot ended during or soon after its start. */
+function keepsFailing(view: View, row: TaskRow, rules: Rules): boolean {
+  const last = newestFirst(rowsOf(view, row.serviceId, slotOf(row, rules))).find(hasEnded);
+  return last?.specVersion === row.specVersion && endedByItself(last) && !wasSteady(last);
+}
+
+function isTaskOnItsWay(view: View, row: TaskRow, rules: Rules): boolean {
+  // A running task that does not meet the condition is paused, or has missed its start timeout.
+  if (!isWanted(row) || row.state === TaskState.RUNNING || keepsFailing(view, row, rules))
+    return false;
+  if (hasEnded(row)) return restartOf([row], rules).again;
+  if (row.state < TaskState.ASSIGNED) return row.err === '' || awaitsItsData(view, row);
+  const cause = taskCause(row);
+  const isStuck = cause === 'dependency-failed' || cause === 'dependency-blocked';
+  return !isStuck && !isDead(view.nodes.get(row.nodeId));
+}
+
+export function* isOnItsWay(leading: Leading, service: Service): Part<boolean> {
+  const rules = rulesOf(service);
+  const { mode } = service.spec;
+  const replicas = mode?.case === 'replicated' ? mode.value.replicas : undefined;
+  if (rules.isStopped || replicas === 0n) return false;
+  // A service that was just created or started has no task yet.
+  let isComing = replicas !== undefined;
+  yield* eachTask(leading, service, (row, view) => {
+    if (row.desiredState >= TaskState.REMOVE) return false;
+    isComing = isTaskOnItsWay(view, row, rules);
+    return isComing;
+  });
+  return isComing;
+}
