@@ -213,7 +213,7 @@ describe('services are changed while they run', { skip: whyNoEngine() ?? false }
   test('rebalancing spreads a service without an update, and it can be stopped and started', async () => {
     const others = hosts.slice(1).map(({ name }) => name);
     for (const name of others) await skein(0, 'node', 'update', '--availability=pause', name);
-    await create('lopsided', '--replicas=3');
+    await create('lopsided', '--replicas=3', '--update-order=start-first');
     for (const name of others) await skein(0, 'node', 'update', '--availability=active', name);
     const [first = []] = await containers('lopsided');
     assert.equal((await skein(0, 'rebalance')).match(/^Moved lopsided\./gm)?.length, 2);

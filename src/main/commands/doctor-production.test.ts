@@ -292,7 +292,10 @@ test('a service on one host gets the advice that fits it', async () => {
   assert.deepEqual(
     (await cluster.findings()).map(({ text, commands }) => [text, commands]),
     [
-      ['service crowded is down until it has started on another host', ['skein rebalance crowded']],
+      [
+        'service crowded is down until it has started on another host',
+        ['skein service restart crowded'],
+      ],
       [
         'service single is down until it has started on another host',
         ['skein service scale single=2'],

@@ -37,8 +37,8 @@ export class RebalanceCommand extends ClientCommand {
   static override summary = 'Move tasks to nodes that have fewer, such as a new or returned node';
   static override description =
     'Prints a plan for the named services, or for all, and then makes its moves. A new task ' +
-    'starts before the old one stops. Tasks with local volumes or bind mounts stay where they ' +
-    'are. No further move begins after a failure or Ctrl-C.';
+    'starts before the old one stops, so services whose updates stop first stay where they are, ' +
+    'as do those with local volumes or bind mounts. No further move begins after a failure or Ctrl-C.';
 
   static override usage = 'rebalance [FLAGS] [SERVICE...]';
   static override examples = [

@@ -5,7 +5,7 @@ import { openControlSocket } from '../../main/cli/testing/control-socket.ts';
 import type { Transaction } from '../../main/cluster/store/transaction.ts';
 import { Code, RpcError } from '../rpc/errors.ts';
 import { Node, Service, Task } from '../wire/gen/objects.ts';
-import { NodeStatusState, TaskState } from '../wire/gen/types.ts';
+import { NodeStatusState, TaskState, UpdateConfigUpdateOrder } from '../wire/gen/types.ts';
 import type { Cluster } from './cluster.ts';
 import { type MoveOptions, moveTasks, planRebalance } from './rebalance.ts';
 
@@ -25,7 +25,8 @@ function lopsided(tx: Transaction): void {
   }
   for (const name of ['a', 'b']) {
     const mode = { case: 'replicated', value: { replicas: 3n } } as const;
-    tx.services.create(Service.create({ id: name, spec: { annotations: { name }, mode } }));
+    const update = { order: UpdateConfigUpdateOrder.START_FIRST };
+    tx.services.create(Service.create({ id: name, spec: { annotations: { name }, mode, update } }));
     for (const slot of [1, 2, 3]) {
       const place = { id: `${name}-${slot}`, serviceId: name, slot, nodeId: 'n1' };
       tx.tasks.create(Task.create({ ...place, desiredState: RUNNING, status: { state: RUNNING } }));

@@ -9,7 +9,15 @@ import {
   TaskState,
   UpdateStatusUpdateState,
 } from '../../../src/shared/wire/gen/types.ts';
-import { isAlive, isFresh, isLost, isWanted, lastReportMs, movedFrom } from './model.ts';
+import {
+  isAlive,
+  isFresh,
+  isLost,
+  isWanted,
+  lastReportMs,
+  movedFrom,
+  startsFirst,
+} from './model.ts';
 
 type Move = { readonly oldId: string; readonly serviceId: string; readonly nodeId: string };
 
@@ -38,7 +46,13 @@ export class MoveChecks {
       this.#count(next !== undefined && isWanted(next) ? 'a move finishes' : 'a move is undone');
       if (old !== undefined && !isDisturbed) this.#checkEnd(old, next, view);
     }
-    for (const row of created) this.#checkBegin(row);
+    for (const row of created) {
+      this.#checkBegin(row);
+      const service = view.services.get(row.serviceId);
+      // REB3. The spec may have changed later in the same commit.
+      if (service !== undefined && movedFrom(row) !== undefined && !isDisturbed)
+        assert.ok(startsFirst(service), `${row.id} runs beside a task that must stop first`);
+    }
   }
 
   /** REB4: one move at a time for each service and each receiving node. */
@@ -97,6 +111,7 @@ function isFree(service: Service, view: View): boolean {
   const { PAUSED, ROLLBACK_PAUSED } = UpdateStatusUpdateState;
   return (
     spec.mode?.case === 'replicated' &&
+    startsFirst(service) &&
     spec.task.restart?.condition !== RestartPolicyRestartCondition.NONE &&
     (reservations?.nanoCpus ?? 0) === 0 &&
     ![PAUSED, ROLLBACK_PAUSED].some((state) => state === updateStatus?.state) &&

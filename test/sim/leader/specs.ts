@@ -172,12 +172,13 @@ export function pacedSpec(version: number): Init<ServiceSpec> {
   };
 }
 
-/** A service whose tasks mostly run, so that they can be moved. */
+/** A service whose tasks mostly run, so that they can be moved. The one named `c` stops first, and must stay. */
 export function movableSpec(random: Choices, name: string): Init<ServiceSpec> {
   const spec = randomSpec(random, name, 'replicated');
   const outcome = random.pick<Outcome>(['runs', 'runs', 'fails-at-times', 'stops-slowly']);
   const task = { ...spec.task, resources: {}, placement: {}, ...container(random, outcome) };
-  return { ...spec, mode: modeOf('replicated', 1 + random.below(5)), endpoint: {}, task };
+  const update = { ...spec.update, order: name === 'c' ? STOP_FIRST : START_FIRST };
+  return { ...spec, mode: modeOf('replicated', 1 + random.below(5)), endpoint: {}, task, update };
 }
 
 const MORTAL: readonly Outcome[] = ['is-rejected', 'crashes-at-once', 'crashes-later', 'finishes'];

@@ -9,7 +9,7 @@ import {
   UpdateConfigUpdateOrder,
 } from '../../wire/gen/types.ts';
 import { asksForOverlap, forbidsOverlap } from '../data/data-sharing.ts';
-import { declaredSpecData } from '../data/data.ts';
+import { declaredSpecData, UNREPORTED } from '../data/data.ts';
 import { routedPorts } from '../routes/routed-ports.ts';
 import { hasComposeDefaults } from '../compose-defaults.ts';
 import { defaultStopCauseOf, type OrderFacts, type StopCause } from './update-order.ts';
@@ -121,6 +121,12 @@ export function stopCauseOf(
   if (!asksForOverlap(config)) return { kind: 'chosen' };
   const use = declaredSpecData(spec).find((each) => forbidsOverlap(spec, each));
   return use && { kind: 'data', use };
+}
+
+/** Whether an update would run a new task beside the old one. */
+export function startsFirst(spec: ServiceSpec, reported = UNREPORTED): boolean {
+  const config = updateConfigOf(spec, 'update');
+  return asksForOverlap(config) && stopCauseOf(spec, config, { reported }) === undefined;
 }
 
 /** Whether the failure action is `rollback` without the user having chosen that. */

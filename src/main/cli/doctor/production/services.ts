@@ -25,6 +25,7 @@ import type { ServiceData } from '../../../../shared/wire/gen/mounts.ts';
 import type { Service } from '../../../../shared/wire/gen/objects.ts';
 import { RestartPolicyRestartCondition } from '../../../../shared/wire/gen/types.ts';
 import { VolumeMode } from '../../../../shared/wire/gen/volume_records.ts';
+import { startsFirst } from '../../../../shared/model/services/routed-updates.ts';
 import type { Facts } from './facts.ts';
 import { ADD_NODE, type Finding, type Fix, type Verdict } from './finding.ts';
 import { gatherCommands, shareCommand } from '../../../../shared/client/consequences/fixes.ts';
@@ -91,7 +92,10 @@ function spreadFix(service: Service, data: ServiceData | undefined): Fix {
     };
   if (data !== undefined || uses.length > 0)
     return { advice: 'Run replicas on several hosts only if each can have its own data' };
-  if (replicas > 1n) return { commands: [skeinCommand('rebalance', name)] };
+  if (replicas > 1n) {
+    const spread = startsFirst(service.spec) ? ['rebalance'] : ['service', 'restart'];
+    return { commands: [skeinCommand(...spread, name)] };
+  }
   return {
     advice: 'Add a replica, unless it must run only once or keeps state in memory',
     commands: [skeinCommand('service', 'scale', `${name}=2`)],

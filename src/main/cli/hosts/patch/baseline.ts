@@ -10,7 +10,8 @@ import type { Node, Service, Task } from '../../../../shared/wire/gen/objects.ts
 import type { ServiceCondition } from '../../../../shared/wire/gen/problems.ts';
 import { RestartPolicyRestartCondition, TaskState } from '../../../../shared/wire/gen/types.ts';
 import { type Port, whyNotServing } from '../readiness.ts';
-import { startsFirst, type State, tasksOn } from './state.ts';
+import { startsFirst } from '../../../../shared/model/services/routed-updates.ts';
+import { type State, tasksOn } from './state.ts';
 
 /** A replacement that has failed this often is not waited for. */
 const FAILURES_MAX = 3;

@@ -3,6 +3,7 @@ import type { Cluster } from '../../../../shared/client/cluster.ts';
 import { readReports } from '../../../../shared/client/data-notes.ts';
 import { activateNode, pauseNode } from '../../../../shared/client/operator.ts';
 import { moveTasks, planRebalance } from '../../../../shared/client/rebalance.ts';
+import { startsFirst } from '../../../../shared/model/services/routed-updates.ts';
 import { Code, hasCode } from '../../../../shared/rpc/errors.ts';
 import { NodeSpecAvailability } from '../../../../shared/wire/gen/specs.ts';
 import { combined, CommandError } from '../../command-error.ts';
@@ -10,7 +11,7 @@ import { drainRecords } from '../../dns/wait.ts';
 import type { Terminal } from '../../terminal/terminal.ts';
 import { VolumeWatch } from '../../volume/follow.ts';
 import { CALL } from '../readiness.ts';
-import { readState, startsFirst, type State } from './state.ts';
+import { readState, type State } from './state.ts';
 
 export type Control = {
   readonly clock: Cluster['clock'];
@@ -22,7 +23,7 @@ export type Control = {
   /** Leaves the volumes on the node. */
   beginDrain(nodeId: string): Promise<void>;
   endDrain(nodeId: string, availability: NodeSpecAvailability): Promise<void>;
-  /** Moves only services that start first, so that no scheduler or worker runs twice (PAT8). */
+  /** Names the services that start first, because a leader of version 0.7 would also move the others (PAT8). */
   rebalance(): Promise<void>;
 };
 

@@ -1,13 +1,9 @@
 /** What `cluster patch` reads from the cluster, for its plan and during every wait. */
 import type { Cluster } from '../../../../shared/client/cluster.ts';
-import { asksForOverlap } from '../../../../shared/model/data/data-sharing.ts';
-import { UNREPORTED } from '../../../../shared/model/data/data.ts';
-import { stopCauseOf, updateConfigOf } from '../../../../shared/model/services/routed-updates.ts';
 import { Code, unless } from '../../../../shared/rpc/errors.ts';
 import type { DnsHost } from '../../../../shared/wire/gen/dns.ts';
 import type { Node, Service, Task } from '../../../../shared/wire/gen/objects.ts';
 import type { ServiceCondition } from '../../../../shared/wire/gen/problems.ts';
-import type { ServiceSpec } from '../../../../shared/wire/gen/specs.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
 import type { NamedVolume } from '../../../../shared/wire/gen/volumes.ts';
 import { CommandError } from '../../command-error.ts';
@@ -57,9 +53,3 @@ export const tasksOn = ({ tasks }: State, { id }: Node): readonly Task[] =>
       state >= TaskState.ASSIGNED &&
       state <= TaskState.RUNNING,
   );
-
-/** Whether an update would run a new task beside the old one. */
-export function startsFirst(spec: ServiceSpec, reported = UNREPORTED): boolean {
-  const config = updateConfigOf(spec, 'update');
-  return asksForOverlap(config) && stopCauseOf(spec, config, { reported }) === undefined;
-}

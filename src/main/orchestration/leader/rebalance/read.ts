@@ -14,6 +14,7 @@ import { hostPortsOf, nodeFacts, profileOf, requestsOf } from '../placement/fact
 import { moveIn } from '../services/core/move.ts';
 import { rulesOf } from '../services/core/rules.ts';
 import { isLost } from '../services/core/tasks.ts';
+import { rulesOfSlot } from '../services/default-order.ts';
 import { Host } from './core/host.ts';
 import { type Hindrance, hindranceOf } from './core/immovable.ts';
 import { Spread, type SpreadFacts } from './core/spread.ts';
@@ -67,8 +68,19 @@ function anonymousDataIn(view: View, service: Service): Hindrance | undefined {
   };
 }
 
+/** A move runs the new task beside the old one, which a scheduler must not. */
+function stopFirstOrderOf(view: View, service: Service): Hindrance | undefined {
+  const rows = view.tasks.byService(service.id).filter(isWanted);
+  if (rulesOfSlot(view, service, rulesOf(service), rows).startsFirst) return undefined;
+  return {
+    code: 'stops-first',
+    reason: 'its updates stop the old task first, and a move would run two at once',
+  };
+}
+
 export function readService(view: View, service: Service, hosts: Hosts): ReadService {
-  const hindrance = hindranceOf(service) ?? anonymousDataIn(view, service);
+  const hindrance =
+    hindranceOf(service) ?? anonymousDataIn(view, service) ?? stopFirstOrderOf(view, service);
   if (service.spec.mode?.case !== 'replicated') return { spread: undefined, hindrance };
   const rows = view.tasks.byService(service.id);
   const running = rows.filter((row) => isWanted(row) && row.state === TaskState.RUNNING);

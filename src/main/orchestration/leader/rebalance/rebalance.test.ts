@@ -26,6 +26,7 @@ type Spec = Init<ServiceSpec>;
 const replicated = (replicas: number, spec: Spec = {}): Spec => ({
   mode: { case: 'replicated', value: { replicas: BigInt(replicas) } },
   ...spec,
+  update: { order: UpdateConfigUpdateOrder.START_FIRST, ...spec.update },
 });
 
 const prefers = (spreadDescriptor: string): Spec => ({
@@ -156,7 +157,7 @@ test('[REB3] services that cannot move are listed with the reason', async () => 
     volumeOptions: { driverConfig: { options: { type: 'nfs' } } },
   };
   const perNode = { labels: { 'com.skein.volume.mode': 'per-node' } };
-  const startFirst = { update: { order: UpdateConfigUpdateOrder.START_FIRST } };
+  const stopFirst = { update: { order: UpdateConfigUpdateOrder.STOP_FIRST } };
   const withState = {
     labels: { 'com.skein.file./f': 'rw,state:./acme.json' },
     secrets: [{ target: { case: 'file', value: { name: '/f' } } as const }],
@@ -165,9 +166,10 @@ test('[REB3] services that cannot move are listed with the reason', async () => 
     [mounts({ type: MountType.VOLUME, source: 'data', volumeOptions: perNode }), 'local-volume'],
     [mounts({ type: MountType.BIND, source: '/srv', readonly: true }), 'bind-mount'],
     [{ task: { runtime: { case: 'container', value: withState } } }, 'bind-mount'],
-    [mounts(nfs), 'shared-volume'],
+    [stopFirst, 'stops-first'],
+    [{ ...mounts(nfs), ...stopFirst }, 'shared-volume'],
     [mounts({ ...nfs, readonly: true }), undefined],
-    [{ ...mounts(nfs), ...startFirst }, undefined],
+    [mounts(nfs), undefined],
     [mounts({ type: MountType.TMPFS }), undefined],
     [prefers('pack'), 'pack'],
     [{ task: { restart: { condition: RestartPolicyRestartCondition.NONE } } }, 'runs-once'],

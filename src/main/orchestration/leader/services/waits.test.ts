@@ -232,7 +232,9 @@ test('[SVC133] a replacement waits for a dependency that is starting, until that
   await fleet.pass(60_000);
   assert.ok(printed(fleet).includes('ready: waits for db to be healthy'), fleet.print());
   await fleet.write((tx) => {
-    for (const row of tx.tasks.byService('db').filter(({ state }) => state === TaskState.STARTING)) {
+    for (const row of tx.tasks
+      .byService('db')
+      .filter(({ state }) => state === TaskState.STARTING)) {
       const status = { ...row.status(), state: TaskState.FAILED, message: 'starting' };
       tx.tasks.patch(row.id, { status });
     }

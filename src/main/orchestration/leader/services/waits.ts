@@ -26,7 +26,10 @@ import { isOf } from './records.ts';
 import type { Part } from '../rows.ts';
 import { volumeHolderIn } from '../volumes/anonymous.ts';
 import type { ServiceSpec, TaskSpec } from '../../../../shared/wire/gen/specs.ts';
-import { dependentDigest, hasCompletedFor } from '../../../../shared/client/deploy/plan/completed-for.ts';
+import {
+  dependentDigest,
+  hasCompletedFor,
+} from '../../../../shared/client/deploy/plan/completed-for.ts';
 import { isJob } from '../../../../shared/model/checks/service-checks.ts';
 import { isDead, isKept, isLive, isWanted } from '../../../../shared/model/states.ts';
 import type { Slot } from './core/plan-slot.ts';
@@ -77,7 +80,12 @@ function replacesSameVersion({ spec }: Service, rows: readonly TaskRow[]): boole
 const hasVersionRun = ({ specVersion }: TaskRow, rows: readonly TaskRow[]): boolean =>
   rows.some((row) => row.specVersion === specVersion && STARTED.has(row.state));
 
-const STARTED = new Set([TaskState.STARTING, TaskState.RUNNING, TaskState.FAILED, TaskState.COMPLETE]);
+const STARTED = new Set([
+  TaskState.STARTING,
+  TaskState.RUNNING,
+  TaskState.FAILED,
+  TaskState.COMPLETE,
+]);
 
 const STOPPED = { kind: 'failed', err: 'it was stopped before it completed' } as const;
 
@@ -218,7 +226,10 @@ export class Waits {
       if (other === undefined) continue;
       const isMigration = need.condition === 'completed' && runsToEnd(other.spec);
       if (isMigration) jobs.push(other.spec);
-      if (isMigration || (need.condition !== 'completed' && (yield* isOnItsWay(this.#leading, other))))
+      if (
+        isMigration ||
+        (need.condition !== 'completed' && (yield* isOnItsWay(this.#leading, other)))
+      )
         awaited.push(obstacle);
     }
     waiting.jobs = jobs.length === awaited.length ? jobs : undefined;
