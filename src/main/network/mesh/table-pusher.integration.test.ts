@@ -2,12 +2,14 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createServer } from 'node:http';
+import type { IncomingHttpHeaders } from 'node:http2';
 import { connect, createServer as createTcpServer } from 'node:net';
 import { test, type TestContext } from 'node:test';
 import { createSecureContext } from 'node:tls';
 import { TestEdge } from '../../../../test/support/edge.ts';
 import { ask, served, service, TestMesh, TIMEOUT_MS } from '../../../../test/support/mesh.ts';
 import { until } from '../../../../test/support/until.ts';
+import { CONTAINER_PATH } from '../../../shared/host/peers/container-check.ts';
 import { PeerSession } from '../../../shared/host/peers/peer-session.ts';
 import { Peers } from '../../../shared/host/peers/peers.ts';
 import { postTables } from '../../../shared/host/peers/pushed-tables.ts';
@@ -218,6 +220,22 @@ test('[ANON21] a host is silent from its last answer, and a new leader starts co
   assert.equal(pusher.silenceMsOf('entry'), 0);
   pusher.start();
   assert.equal(pusher.silenceMsOf('entry'), 0);
+});
+
+test('[AWAY10] a node tells only a manager whether a process is in a container', async (t) => {
+  const { store, cluster, mesh, pusher } = await setUp(t, false);
+  const node = store.view((view) => view.nodes.get('entry')) ?? assert.fail();
+  const container = { containerId: 'c'.repeat(64), pid: process.pid };
+  assert.equal(await pusher.runsContainer(node, container, TIMEOUT_MS), false);
+  const worker = await cluster.member('other', Role.WORKER);
+  const { certificatePem: cert, keyPem: key, rootPem: ca } = worker;
+  const context = createSecureContext({ cert, key, ca });
+  const peers = new Peers(() => ({ clusterId: cluster.organization, context }));
+  t.after(() => peers.end());
+  const session = peers.session({ nodeId: 'entry', address: await mesh.address() });
+  const stream = (session ?? assert.fail()).request(CONTAINER_PATH, {}, true);
+  const [headers]: IncomingHttpHeaders[] = await once(stream, 'response');
+  assert.equal(headers?.[':status'], 403);
 });
 
 test('[OPT14] a node is confirmed only while it takes the newest tables', async (t) => {

@@ -5,6 +5,7 @@
 import { hash } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { createSecureContext } from 'node:tls';
+import { askWhetherRuns, type Container } from '../../../shared/host/peers/container-check.ts';
 import { type PeerIdentity, Peers } from '../../../shared/host/peers/peers.ts';
 import { PEER } from '../../../shared/host/peers/peer-limits.ts';
 import { postTables } from '../../../shared/host/peers/pushed-tables.ts';
@@ -108,6 +109,16 @@ export class TablePusher {
     if (this.#unwatch === undefined) return 0;
     const absent = this.#absent.get(nodeId);
     return absent === undefined ? Infinity : Math.max(0, absent.failedMs - absent.answeredMs);
+  }
+
+  /** Whether the traffic process of a node that is away confirms that a container runs. */
+  runsContainer(node: Node, container: Container, timeoutMs: number): Promise<boolean> {
+    const address = meshAddress(node);
+    const session =
+      address === undefined ? undefined : this.#peers.session({ nodeId: node.id, address });
+    return session === undefined
+      ? Promise.resolve(false)
+      : askWhetherRuns(session, container, timeoutMs);
   }
 
   /** The nodes whose traffic process has the tables of every commit so far. Waits for those that have been answering. */

@@ -105,7 +105,7 @@ function keptOnAbsentNode(task: Task, node: Node | undefined): Diagnosis | undef
   const outage = hasFailedDisk(node) ? "node's disk has failed" : 'Docker Engine is down';
   const cause = isTimedOut(node) ? 'node is unreachable' : outage;
   const message = isUnresponsive(node)
-    ? `${cause}; the task is kept until its replacement has a node`
+    ? `${cause}; the task is kept until its replacement has a node, or while it still runs and must not run twice`
     : `node: ${node?.status.message}`;
   const command = skeinCommand('node', 'inspect', '--pretty', task.nodeId);
   return { code: 'node-down', object: taskObject(task), message, command };

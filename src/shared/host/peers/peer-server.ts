@@ -19,6 +19,7 @@ import { Listeners } from '../listeners/listeners.ts';
 import { destroyAfterReset } from '../socket-options.ts';
 import { pipeBoth, cut } from './pipe-both.ts';
 import { clientIn } from './client-address.ts';
+import { checkContainer, CONTAINER_PATH } from './container-check.ts';
 import type { Destination } from './core/backends.ts';
 import { PEER, REQUEST_PATH } from './peer-limits.ts';
 import type { PeerRequests } from './peer-requests.ts';
@@ -142,6 +143,10 @@ export class PeerServer {
     if (path === REQUEST_PATH) {
       const { requests, host } = this.#options;
       if (!requests.serve(stream, headers, host.limits)) answer(503);
+      return;
+    }
+    if (path === CONTAINER_PATH) {
+      answer(checkContainer(stream, headers));
       return;
     }
     const { transferSocket, takeTables } = this.#options;

@@ -24,15 +24,18 @@ export function postTables(session: PeerSession, bytes: Uint8Array): Promise<voi
   return promise;
 }
 
+export function isFromManager({ session }: ServerHttp2Stream): boolean {
+  const socket = session?.socket;
+  return socket instanceof TLSSocket && socket.getPeerCertificate().subject.OU === MANAGER_ROLE;
+}
+
 /** Resolves with the status of the response. */
 export async function receiveTables(
   stream: ServerHttp2Stream,
   length: number,
   take: TakeTables,
 ): Promise<number> {
-  const socket = stream.session?.socket;
-  if (!(socket instanceof TLSSocket) || socket.getPeerCertificate().subject.OU !== MANAGER_ROLE)
-    return 403;
+  if (!isFromManager(stream)) return 403;
   try {
     const chunks = await Array.fromAsync<Buffer>(stream.iterator({ destroyOnReturn: false }));
     const bytes = Buffer.concat(chunks);

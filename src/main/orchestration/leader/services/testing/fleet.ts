@@ -13,6 +13,7 @@ import type { Transaction } from '../../../../cluster/store/transaction.ts';
 import type { TaskRow, View } from '../../../../cluster/store/view.ts';
 import { isGlobal } from '../core/rules.ts';
 import { slotOf } from '../core/survey.ts';
+import type { RunsContainer } from '../live-containers.ts';
 import type { InspectPorts } from '../predecessors.ts';
 import type { Puller } from '../slot-pulls.ts';
 import { controllersOf } from '../../leader.ts';
@@ -45,6 +46,7 @@ export class Fleet extends LeaderLab {
   /** The simulated node RPCs, which take effect at the next `begin`. */
   puller: Puller | undefined;
   inspectPorts: InspectPorts | undefined;
+  runsContainer: RunsContainer | undefined;
   /** Whether tasks stop when they are told to. */
   stops = true;
   /** How many tasks were created. */
