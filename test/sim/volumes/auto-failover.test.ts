@@ -19,6 +19,7 @@ import { settingsOf, updatePolicy } from '../../../src/main/workloads/volumes/st
 import { confirmPlace, markUnconfirmed } from '../../../src/main/workloads/volumes/unconfirmed.ts';
 import { NODE_MESSAGE } from '../../../src/shared/model/nodes/node-status.ts';
 import { isFailoverReady } from '../../../src/shared/model/data/volume-failover.ts';
+import { mountsOf } from '../../../src/shared/model/tasks/docker-socket.ts';
 import { containerOf } from '../../../src/shared/spec/edit.ts';
 import { Network } from '../../../src/shared/wire/gen/objects.ts';
 import { NodeSpecAvailability, ServiceSpec } from '../../../src/shared/wire/gen/specs.ts';
@@ -26,6 +27,7 @@ import { NodeRole, NodeStatusState } from '../../../src/shared/wire/gen/types.ts
 import { NodeLeases } from '../../../src/shared/wire/gen/volume_leases.ts';
 import { VolumeSettings, VolumeSnapshot } from '../../../src/shared/wire/gen/volume_records.ts';
 import { NamedVolume } from '../../../src/shared/wire/gen/volumes.ts';
+import { needing } from '../stop-order.ts';
 import { type Options, specOf } from './cluster.ts';
 import type { JobRunner } from './job-runner.ts';
 import { MovingCluster } from './moving-cluster.ts';
@@ -44,7 +46,8 @@ class Lab {
   constructor(cluster: MovingCluster) {
     this.cluster = cluster;
     for (const runner of cluster.runners.values()) this.#addKeeper(runner);
-    cluster.onStart = (engine) => {
+    cluster.onStart = (engine, { task }) => {
+      if (mountsOf(task.spec).length === 0) return;
       const rivals = [...cluster.runners.values()].filter(
         (each) => each.engine !== engine && this.serves(each),
       );
@@ -728,3 +731,36 @@ test('[LEASE17] a stop also warns of the fence if the volume cannot fail over', 
     /failover-pending: .* fenced shortly before 30s .*connection refused/,
   );
 });
+
+for (const isArmed of [true, false]) {
+  test(`[SVC133] [SVC134] a replacement waits for a database on a dead node only if its failover is due: ${isArmed}`, async () => {
+    const { cluster, lab, home } = await (isArmed ? armed() : open());
+    const constraints = [`node.id!=${home.engine.id}`];
+    await cluster.deploy('web', {
+      image: 'web',
+      mounts: [],
+      constraints,
+      serviceLabels: needing('db'),
+    });
+    const webs = () =>
+      cluster.engines.flatMap((engine) =>
+        engine.running
+          .filter(({ task }) => task.serviceAnnotations.name === 'web')
+          .map((container) => ({ engine, container })),
+      );
+    await cluster.pass(20);
+    lab.kill();
+    await cluster.pass(25);
+    await cluster.write((tx) => {
+      const node = tx.nodes.get(home.engine.id) ?? assert.fail();
+      tx.nodes.update({ ...node, status: { ...node.status, message: NODE_MESSAGE.hostShutdown } });
+    });
+    const [{ engine, container } = assert.fail()] = webs();
+    engine.crash(container);
+    await cluster.pass(15);
+    assert.equal(webs().length, isArmed ? 0 : 1);
+    if (!isArmed) return;
+    await cluster.until('web runs', () => webs().length === 1);
+    assert.ok(cluster.home() !== home && lab.serves(cluster.home()));
+  });
+}

@@ -63,12 +63,13 @@ type Waiting = {
 
 type SlotWait = Pick<Slot, 'obstacle' | 'isInForce'>;
 
+const isWaiting = (row: TaskRow): boolean => isLive(row) && row.desiredState === TaskState.READY;
+
 /**
  * Whether a slot's next task takes the place of one of the same version, and of no other that is
  * still live. A forced restart or another placement is the same version.
  */
 function replacesSameVersion({ spec }: Service, rows: readonly TaskRow[]): boolean {
-  const isWaiting = (row: TaskRow): boolean => isLive(row) && row.desiredState === TaskState.READY;
   const earlier = rows.filter((row) => isKept(row) && !isWaiting(row));
   if (earlier.length === 0) return false;
   const digest = dependentDigest(spec.task);
@@ -80,7 +81,7 @@ function replacesSameVersion({ spec }: Service, rows: readonly TaskRow[]): boole
 const hasVersionRun = ({ specVersion }: TaskRow, rows: readonly TaskRow[]): boolean =>
   rows.some((row) => row.specVersion === specVersion && STARTED.has(row.state));
 
-const STARTED = new Set([
+const STARTED: ReadonlySet<TaskState> = new Set([
   TaskState.STARTING,
   TaskState.RUNNING,
   TaskState.FAILED,
