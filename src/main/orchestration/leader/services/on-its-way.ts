@@ -2,6 +2,7 @@
 import { isFailoverReady } from '../../../../shared/model/data/volume-failover.ts';
 import { hasEnded, isDead, isWanted } from '../../../../shared/model/states.ts';
 import { taskCause } from '../../../../shared/model/tasks/task-cause.ts';
+import { taskCondition } from '../../../../shared/model/tasks/task-condition.ts';
 import type { Service } from '../../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
 import type { Leading } from '../../../cluster/store/controller.ts';
@@ -32,10 +33,10 @@ function keepsFailing(view: View, row: TaskRow, rules: Rules): boolean {
 }
 
 function isTaskOnItsWay(view: View, row: TaskRow, rules: Rules): boolean {
-  // A running task that does not meet the condition is paused, or has missed its start timeout.
-  if (!isWanted(row) || row.state === TaskState.RUNNING || keepsFailing(view, row, rules))
-    return false;
+  if (!isWanted(row) || keepsFailing(view, row, rules)) return false;
   if (hasEnded(row)) return restartOf([row], rules).again;
+  // One that runs without meeting the condition is paused, or has missed its start timeout.
+  if (taskCondition(row, undefined) !== 'starting') return false;
   if (row.state < TaskState.ASSIGNED) return row.err === '' || awaitsItsData(view, row);
   const cause = taskCause(row);
   const isStuck = cause === 'dependency-failed' || cause === 'dependency-blocked';
