@@ -82,8 +82,6 @@ async function inside(script: string, among = hosts): Promise<string> {
   return (await host.engine.inside(id, 'sh', '-c', script)).trim();
 }
 
-const problems = async (): Promise<string> => (await lab.skein('problems')).stdout;
-
 const others = (host: Host): readonly Host[] => hosts.filter((each) => each !== host);
 
 async function assertData(among = hosts): Promise<void> {
@@ -155,26 +153,23 @@ describe('anonymous volumes', { skip: whyNoEngine() ?? false }, () => {
     await skein('node', 'update', '--availability=active', host.name);
   });
 
-  longTest(
-    '[ANON9] [ANON10] without its host the task starts empty, and the command of the problem returns to the data',
-    async () => {
-      const { host } = await running();
-      await host.daemon.kill();
-      await host.engine.stop();
-      assert.equal(await inside('ls /data; echo later >/data/file', others(host)), '');
-      await powerOn(host);
-      const [command] = await until(
-        'the problem is listed',
-        LIMIT_MS,
-        async () => /volume adopt \w+ \w+/.exec(await problems()) ?? false,
-      );
-      await skein(...command.split(' '), '--yes');
-      await assertData([host]);
-      await until(
-        'the problem has ended',
-        LIMIT_MS,
-        async () => !(await problems()).includes('volume adopt'),
-      );
-    },
-  );
+  longTest('[ANON9] the command of a waiting task starts it empty, and adopt returns to the data', async () => {
+    const { host } = await running();
+    await host.daemon.kill();
+    await host.engine.stop();
+    // The task names one volume at a time.
+    const names = new Set<string>();
+    await until('the three volumes are reset', LIMIT_MS, async () => {
+      const tasks = await skein('service', 'ps', '--no-trunc', 'site_blog');
+      for (const [, name = ''] of tasks.matchAll(/skein volume reset (\w+)/g)) {
+        if (!names.has(name)) await skein('volume', 'reset', '--yes', name);
+        names.add(name);
+      }
+      return names.size === 3;
+    });
+    assert.equal(await inside('ls /data', others(host)), '');
+    await powerOn(host);
+    for (const name of names) await skein('volume', 'adopt', '--yes', name, host.name);
+    await assertData([host]);
+  });
 });

@@ -13,7 +13,7 @@ import { removedRepositories } from '../../src/main/workloads/volumes/backups/re
 import { backupStarts } from '../../src/main/workloads/volumes/backups/starts.ts';
 import { unknownBackups } from '../../src/main/workloads/volumes/backups/unknown.ts';
 import { volumeDeclarations } from '../../src/main/workloads/volumes/declarations.ts';
-import { anonymousRecords } from '../../src/main/workloads/volumes/node-data/kept-volumes.ts';
+import { anonymousRecords } from '../../src/main/workloads/volumes/node-data/anonymous-records.ts';
 import {
   bindRecords,
   serviceMountsRecords,

@@ -22,7 +22,7 @@ import {
   serviceMountsRecords,
   updateMountsRecord,
 } from '../workloads/volumes/node-data/stored.ts';
-import { anonymousRecords } from '../workloads/volumes/node-data/kept-volumes.ts';
+import { anonymousRecords } from '../workloads/volumes/node-data/anonymous-records.ts';
 import { volumeRecords } from '../workloads/volumes/stored.ts';
 import { fails, run, socket, useCluster } from './testing/typed.ts';
 import { believeMounts } from '../workloads/volumes/node-data/reports.ts';

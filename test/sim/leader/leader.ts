@@ -65,8 +65,6 @@ type Term = {
 export class SimulatedLeader {
   readonly calls: Calls<'Dispatcher'>;
   readonly nodeCalls: Calls<'Nodes'>;
-  /** For how long the hosts of nodes that are down have not answered. */
-  hostSilenceMs = Infinity;
   readonly volumeJobs: Calls<'VolumeJobs'>;
   readonly control: Calls<'Control'>;
   readonly operator: Calls<'Operator'>;
@@ -238,11 +236,10 @@ export class SimulatedLeader {
       reports: this.#jobBoard,
       leases: this.leases,
       storageOf: this.storageOf,
-      silenceMsOf: () => this.hostSilenceMs,
     };
     const early = { placement, allocation: allocation.drafts, limits: FEW_DRAFTS };
     const controllers = controllersOf(leading, work, undefined, early);
-    const sent = this.#nodeVolumes ? [sentDirectories(leading, this.#nodeVolumes, work)] : [];
+    const sent = this.#nodeVolumes ? [sentDirectories(leading, this.#nodeVolumes)] : [];
     const all = [...controllers, ...sent, allocation, placement, nodes];
     loop.start(
       all.map((controller) => watchedController(controller, this.#onCreate)),

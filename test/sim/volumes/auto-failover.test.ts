@@ -28,6 +28,10 @@ import { NodeLeases } from '../../../src/shared/wire/gen/volume_leases.ts';
 import { VolumeSettings, VolumeSnapshot } from '../../../src/shared/wire/gen/volume_records.ts';
 import { NamedVolume } from '../../../src/shared/wire/gen/volumes.ts';
 import { needing } from '../stop-order.ts';
+import { believeMounts } from '../../../src/main/workloads/volumes/node-data/reports.ts';
+import { anonymousRecords } from '../../../src/main/workloads/volumes/node-data/anonymous-records.ts';
+import { ReportMountsRequest } from '../../../src/shared/wire/gen/mounts.ts';
+import { mountsOf } from './engine.ts';
 import { type Options, specOf } from './cluster.ts';
 import type { JobRunner } from './job-runner.ts';
 import { MovingCluster } from './moving-cluster.ts';
@@ -764,3 +768,58 @@ for (const isArmed of [true, false]) {
     assert.ok(cluster.home() !== home && lab.serves(cluster.home()));
   });
 }
+
+const ANONYMOUS_VOLUME = 'a'.repeat(64);
+
+/** `db` is ready to fail over, and then writes to the volume of its image. */
+async function withAnonymousVolume() {
+  const { cluster, lab, home } = await open({ serviceLabels: { 'com.skein.defaults': 'compose' } });
+  await lab.set();
+  await lab.ready();
+  const write = () => {
+    const { id: taskId, nodeId } = cluster.wanted('db')[0] ?? assert.fail();
+    const writtenVolumes = [{ target: '/queue', volume: ANONYMOUS_VOLUME }];
+    const report = ReportMountsRequest.create({ tasks: [{ taskId, writtenVolumes }] });
+    home.engine.volumes.set(ANONYMOUS_VOLUME, 'order-17');
+    return cluster.write((tx) => believeMounts(tx, nodeId, report, cluster.env));
+  };
+  /** What the next task of `db` has at that path. */
+  const found: string[] = [];
+  cluster.onStart = (engine, { task }) => {
+    const mount = mountsOf(task).find(({ target }) => target === '/queue');
+    found.push(engine.volumes.get(mount?.source ?? '') ?? 'nothing');
+  };
+  const isListed = () =>
+    cluster.stage.store.view((view) =>
+      anonymousRecords.all(view).some(({ value }) => value.leftAt !== undefined),
+    );
+  return { cluster, lab, home, write, found, isListed };
+}
+
+for (const isManual of [false, true]) {
+  test(`[ANON21] [ANON22] an anonymous volume is copied with the named one, and joins its ${isManual ? 'manual' : 'automatic'} failover`, async () => {
+    const { cluster, lab, write, found, isListed } = await withAnonymousVolume();
+    await write();
+    await cluster.pass(60);
+    assert.equal(lab.problems(), '');
+    lab.kill();
+    if (isManual) {
+      await cluster.pass(30);
+      await cluster.failOver();
+    }
+    await cluster.until('db starts again', () => found.length > 0);
+    assert.deepEqual([found, isListed()], [['order-17'], false]);
+  });
+}
+
+test('[ANON22] [ANON23] an anonymous volume that cannot be copied holds up no copy or failover, and is left behind', async () => {
+  const { cluster, lab, home, write, found, isListed } = await withAnonymousVolume();
+  await write();
+  home.engine.volumes.delete(ANONYMOUS_VOLUME);
+  await cluster.pass(1200);
+  assert.notEqual(cluster.record(ANONYMOUS_VOLUME).copyFailure, undefined);
+  assert.equal(lab.problems(), '');
+  lab.kill();
+  await lab.failedOver();
+  assert.deepEqual([found, isListed()], [['nothing'], true]);
+});

@@ -14,7 +14,6 @@ import { realEnv } from '../../../src/main/env.ts';
 import { DEFAULTS_LABEL } from '../../../src/shared/model/compose-defaults.ts';
 import { withNeeds } from '../../../src/shared/model/depends-on.ts';
 import { BIND_LABEL, VOLUMES_FROM_LABEL } from '../../../src/shared/model/data/node-data.ts';
-import { NODE_MESSAGE } from '../../../src/shared/model/nodes/node-status.ts';
 import {
   AdoptDirectoryRequest,
   ReportMountsRequest,
@@ -41,8 +40,8 @@ import { PlannedChange } from '../../../src/shared/wire/gen/consequences.ts';
 import { VolumeRecordState } from '../../../src/shared/wire/gen/volume_records.ts';
 import { Secret } from '../../../src/shared/wire/gen/objects.ts';
 import { mountsOf } from '../../../src/shared/model/tasks/docker-socket.ts';
-import { anonymousRecords } from '../../../src/main/workloads/volumes/node-data/kept-volumes.ts';
-import { adopt as adoptVolume } from '../../../src/main/workloads/volumes/operations.ts';
+import { anonymousRecords } from '../../../src/main/workloads/volumes/node-data/anonymous-records.ts';
+import { adopt as adoptVolume, reset } from '../../../src/main/workloads/volumes/operations.ts';
 import { failoverGroupOf, groupOf } from '../../../src/main/workloads/volumes/moves/groups.ts';
 
 const { ACTIVE, DRAIN, PAUSE } = NodeSpecAvailability;
@@ -739,51 +738,28 @@ test('[VAPI7] a changed state file keeps its node from being removed, unless the
   assert.deepEqual(held(home), []);
 });
 
-test('[ANON21] a slot waits while the host of a lost node answers, until it is silent or drained', async () => {
-  for (const isDrained of [false, true]) {
-    const { cluster, running, write, pass, where, left, errorOf, home } = await withWatchedVolume();
-    await write();
-    cluster.stage.leader().hostSilenceMs = 59_000;
-    running().engine.isCutOff = true;
-    await pass(600);
-    assert.deepEqual([left(), where()], [[], [home]]);
-    assert.match(errorOf(), /may still be serving.*drain the node/);
-    if (isDrained) await cluster.setNode(home, { availability: DRAIN });
-    else cluster.stage.leader().hostSilenceMs = 60_000;
-    await pass(30);
-    assert.deepEqual([left().length, where().filter((id) => id !== home).length], [1, 1]);
-  }
-});
-
-test('[ANON9] a slot waits five minutes for a host that was shut down', async () => {
-  const { cluster, running, write, pass, left, home } = await withWatchedVolume();
+test('[ANON9] a slot waits for the node of its volume, even if that is drained, until the volume is reset', async () => {
+  const { cluster, running, write, pass, where, left, errorOf, home, set } =
+    await withWatchedVolume();
   await write();
-  cluster.stage.leader().hostSilenceMs = 0;
   running().engine.isCutOff = true;
-  // The heartbeat times out first, so that it does not overwrite the status.
-  await pass(120);
-  await cluster.write((tx) => {
-    const node = tx.nodes.get(home) ?? assert.fail();
-    tx.nodes.update({ ...node, status: { ...node.status, message: NODE_MESSAGE.hostShutdown } });
-  });
-  await pass(290);
-  assert.equal(left().length, 0);
-  await pass(20);
-  assert.equal(left().length, 1);
+  await pass(900);
+  assert.match(errorOf(), new RegExp(`only a cache, mount a tmpfs.*skein volume reset ${VOLUME}`));
+  await set(home, DRAIN);
+  await pass(600);
+  assert.deepEqual([left(), where()], [[], [home]]);
+  await cluster.write((tx) => reset(tx, cluster.records(VOLUME)[0]?.id ?? '', cluster.stage.nowMs()));
+  await pass(30);
+  assert.equal(where().filter((id) => id !== home).length, 1);
 });
 
-test('[ANON22] a slot keeps its volume if the task could not start elsewhere', async () => {
-  for (const [change, leftCount] of [
-    [{}, 1],
-    [{ mounts: [bind('/srv/db')] }, 0],
-    [{ constraints: ['node.id==n1'] }, 0],
-  ] as const) {
-    const { running, write, pass, left } = await withWatchedVolume({ ...COMPOSE, ...change });
-    await write();
-    running().engine.isCutOff = true;
-    await pass(600);
-    assert.equal(left().length, leftCount, JSON.stringify(change));
-  }
+test('[ANON9] a waiting slot starts on another node once its spec mounts a tmpfs at that path', async () => {
+  const { running, write, pass, deploy, where, home } = await withWatchedVolume();
+  await write();
+  running().engine.isCutOff = true;
+  await pass(300);
+  await deploy('db', { ...COMPOSE, mounts: [{ type: MountType.TMPFS, target: '/data' }] });
+  assert.equal(where().filter((id) => id !== home).length, 1);
 });
 
 test('[VOL2] a service does not start empty after its anonymous volume was pruned', async () => {

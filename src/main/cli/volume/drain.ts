@@ -1,5 +1,4 @@
 /** Drains a node, and waits until its tasks and volumes have left and the replacements serve. */
-import { ANONYMOUS } from '../../../shared/model/data/node-data.ts';
 import { withAllTitles } from '../../../shared/model/data/volume-titles.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import { Code, unless } from '../../../shared/rpc/errors.ts';
@@ -135,12 +134,8 @@ function failureOf({ name, hostname, status, record }: NamedVolume): string {
     status === NamedVolumeStatus.NODE_DOWN
       ? `node ${hostname} is down`
       : error || 'it was left on its node';
-  const effect =
-    status === NamedVolumeStatus.NODE_DOWN && ANONYMOUS.test(name)
-      ? 'It is anonymous, so its task may start without it'
-      : 'Its tasks wait';
   return (
-    `cannot move volume ${name}: ${cause}. ${effect}. Fix that and drain the node again, or make ` +
+    `cannot move volume ${name}: ${cause}. Its tasks wait. Fix that and drain the node again, or make ` +
     `it active: skein node update --availability active ${hostname}`
   );
 }

@@ -202,26 +202,6 @@ test('[AWAY3] the pushed networks drop a remote task that has ended, and abandon
   assert.deepEqual(await push(), { remote: ['new'], isAbandoned: true });
 });
 
-test('[ANON21] a host is silent from its last answer, and a new leader starts counting again', async (t) => {
-  const { store, mesh, pusher } = await setUp(t, true);
-  const now = performance.now.bind(performance);
-  let aheadMs = 0;
-  t.mock.method(performance, 'now', () => now() + aheadMs);
-  const pushes = t.mock.method(PushedTables, 'decode');
-  await store.update(timeOut);
-  aheadMs += 120_000;
-  mesh.mesh.handle([{ t: 'following' }]);
-  await until('the node has refused two pushes', TIMEOUT_MS, () => pushes.mock.callCount() > 1);
-  assert.ok(pusher.silenceMsOf('entry') < 60_000);
-  t.mock.method(PeerSession.prototype, 'answers', () => Promise.resolve(false));
-  aheadMs += 60_000;
-  await until('the host is silent', TIMEOUT_MS, () => pusher.silenceMsOf('entry') >= 60_000);
-  pusher.stop();
-  assert.equal(pusher.silenceMsOf('entry'), 0);
-  pusher.start();
-  assert.equal(pusher.silenceMsOf('entry'), 0);
-});
-
 test('[AWAY10] a node tells only a manager whether a process is in a container', async (t) => {
   const { store, cluster, mesh, pusher } = await setUp(t, false);
   const node = store.view((view) => view.nodes.get('entry')) ?? assert.fail();

@@ -104,13 +104,6 @@ export class TablePusher {
     this.#peers.end();
   }
 
-  /** For how long this leader has tried in vain to reach a node's traffic process. Infinity if it has no reason or no address to try. */
-  silenceMsOf(nodeId: string): number {
-    if (this.#unwatch === undefined) return 0;
-    const absent = this.#absent.get(nodeId);
-    return absent === undefined ? Infinity : Math.max(0, absent.failedMs - absent.answeredMs);
-  }
-
   /** Whether the traffic process of a node that is away confirms that a container runs. */
   runsContainer(node: Node, container: Container, timeoutMs: number): Promise<boolean> {
     const address = meshAddress(node);

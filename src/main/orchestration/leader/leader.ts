@@ -27,12 +27,12 @@ import { replacedSpecs } from '../../workloads/releases/replaced.ts';
 import { canTake } from './volume-moves/targets.ts';
 import { followGroups } from './volumes/follow-groups.ts';
 import { sentDirectories } from './volumes/sent-directories.ts';
-import { type Hosts, lostAnonymousVolumes } from './volumes/lost-anonymous.ts';
+import { anonymousVolumesLeftBehind } from './volumes/left-anonymous.ts';
 
 /** The controllers that need only the store. */
 export const controllersOf = (
   leading: Leading,
-  work: VolumeWork & Hosts = { ...NO_VOLUME_WORK, silenceMsOf: () => Infinity },
+  work: VolumeWork = NO_VOLUME_WORK,
   calls?: NodeCalls,
   early?: EarlyOptions,
 ): readonly Controller[] => [
@@ -45,7 +45,7 @@ export const controllersOf = (
   new History(leading),
   new Volumes(leading),
   new BindMounts(leading),
-  lostAnonymousVolumes(leading, work),
+  anonymousVolumesLeftBehind(leading),
   followGroups(leading),
   new VolumeMoves(leading, work),
   new AutoRebalance(leading),
@@ -57,7 +57,7 @@ export type Outside = {
   readonly signer: Signer;
   readonly reachability: Reachability;
   readonly inventory: VolumeInventory;
-  readonly volumeWork: VolumeWork & Hosts;
+  readonly volumeWork: VolumeWork;
   readonly nodeCalls: NodeCalls;
 };
 
@@ -79,7 +79,7 @@ export function managerControllers(leading: Leading, outside: Outside): ManagerC
   const early = { placement, allocation: allocation.drafts };
   const all = [
     ...controllersOf(leading, outside.volumeWork, outside.nodeCalls, early),
-    sentDirectories(leading, outside.inventory, outside.volumeWork),
+    sentDirectories(leading, outside.inventory),
     new Certificates(leading, outside.signer),
     new RootRotations(leading),
     new ShorterLives(leading),

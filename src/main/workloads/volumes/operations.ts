@@ -34,6 +34,7 @@ import { standbyDirectories, withLastCopyKept } from './moves/transitions.ts';
 import { isVolumeLost } from './moves/wishes.ts';
 import { discard } from './moves/write.ts';
 import {
+  declaredSettingsOf,
   placeOf,
   rehomed,
   settingsOf,
@@ -164,7 +165,9 @@ export function setMode(
 export function planSettings(view: View, { name, settings, parts }: SetVolumeSettingsRequest) {
   const volume = volumeNamed(view, name);
   const previous = settingsOf(view, volume) ?? VolumeSettings.create();
-  const before = ownSettingsOf(view, volume) ?? VolumeSettings.create();
+  // Settings of its own end an anonymous volume's inheritance, but not the copies that it has.
+  const copies = declaredSettingsOf(view, volume)?.copies ? undefined : previous.copies;
+  const before = ownSettingsOf(view, volume) ?? VolumeSettings.create({ copies });
   const replaced = Object.entries(SETTINGS_PARTS).filter(([part]) => parts.includes(part));
   const change = Object.fromEntries(replaced.map(([, field]) => [field, settings?.[field]]));
   const next = { ...previous, ...change };

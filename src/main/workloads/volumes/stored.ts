@@ -18,6 +18,11 @@ import type { View } from '../../cluster/store/view.ts';
 import { stackPolicyName, withInherited } from '../../../shared/model/data/stack-policy.ts';
 import { stackCopiedVolumes } from '../../../shared/model/data/stack-copies.ts';
 import { stackOf } from '../../../shared/stack/labels.ts';
+import { claimantOfSlot } from '../../../shared/model/data/data.ts';
+import { ANONYMOUS } from '../../../shared/model/data/node-data.ts';
+import { volumeNameOf } from '../../../shared/model/data/volume-names.ts';
+import { isSticky, localVolumesOf } from '../../../shared/model/data/volumes.ts';
+import { anonymousRecordsOf, mountOfEntry } from './node-data/anonymous-records.ts';
 
 export const volumeRecords = new RecordKind('volume', VolumeRecord, ({ name }) => name);
 
@@ -67,9 +72,42 @@ export function stackCopiedVolumesOf(view: View, service: Service): readonly str
 export const ownSettingsOf = (view: View, { name, source }: Volume): VolumeSettings | undefined =>
   policiesOf(view, name, source).find(({ settings }) => settings !== undefined)?.settings;
 
-/** The settings for copies and backups that apply to the volume. */
-export const settingsOf = (view: View, volume: Volume): VolumeSettings | undefined =>
+/** The settings that a user has made for the volume or for its stack. */
+export const declaredSettingsOf = (view: View, volume: Volume): VolumeSettings | undefined =>
   withInherited(stackPolicyOf(view, volume)?.value, volume, ownSettingsOf(view, volume));
+
+/** The records of the named volumes that are mounted together with this anonymous one. */
+function namedVolumesBeside(view: View, { name, users = [] }: Volume): readonly VolumeRecord[] {
+  const [user] = users;
+  const service = user && view.services.byName(user.service);
+  if (user === undefined || service === undefined) return [];
+  const task = claimantOfSlot(service, user.slot);
+  const isMounted = anonymousRecordsOf(view, task).some(
+    ({ value }) => value.volume === name && mountOfEntry(value, task.spec) !== undefined,
+  );
+  return (isMounted ? localVolumesOf(task.spec) : [])
+    .flatMap(({ source }) => volumeRecords.find(view, volumeNameOf(source, task).name))
+    .map(({ value }) => value)
+    .filter((record) => record.users.some((each) => each.service === user.service));
+}
+
+/** The settings for copies and backups that apply to the volume. An anonymous one also inherits from its service's other volumes (ANON21). */
+export function settingsOf(view: View, volume: Volume): VolumeSettings | undefined {
+  const declared = declaredSettingsOf(view, volume);
+  if (!ANONYMOUS.test(volume.name) || declared?.copies !== undefined) return declared;
+  const mode = policyModeOf(view, volume.name, volume.source);
+  if (ownSettingsOf(view, volume) !== undefined || !isSticky(mode ?? VolumeMode.FOLLOW))
+    return declared;
+  const { copies, maxPause } =
+    namedVolumesBeside(view, volume)
+      .map((record) => (isSticky(record.mode) ? declaredSettingsOf(view, record) : undefined))
+      .find((settings) => settings?.copies?.count) ?? {};
+  if (copies === undefined) return declared;
+  // A volume that may stay behind has no lease, for which the failover of the others would wait.
+  const failover = (declared ?? mode) === undefined ? undefined : copies.failover;
+  // It may hold a database, whatever the other volume holds.
+  return { backup: declared?.backup, copies: { ...copies, failover, noPause: false }, maxPause };
+}
 
 /** The volume of this name. A template gets the stack of the volumes that are named by it. */
 export function volumeNamed(view: View, name: string): Volume {

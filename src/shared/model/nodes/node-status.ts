@@ -2,6 +2,7 @@
  * The status messages that the leader writes for nodes. They are stored, and the next leader reads a node's grace
  * period from them, so a released text must not change.
  */
+import { millisOf } from '../time.ts';
 import type { Node } from '../../wire/gen/objects.ts';
 import { NodeSpecAvailability } from '../../wire/gen/specs.ts';
 import { NodeStatusState } from '../../wire/gen/types.ts';
@@ -61,6 +62,15 @@ export const isAbsent = (node: Node): boolean =>
 
 /** Whether a node is down and its tasks are not kept for it. */
 export const isGivenUp = (node: Node): boolean => node.status.state === DOWN && !isHeld(node);
+
+/** A host that was shut down cleanly is probably rebooting. */
+const REBOOT_MS = 5 * 60_000;
+/** Enough for a virtual machine to come back from a crash. */
+const CRASH_MS = 60_000;
+
+/** Until when tasks wait for a node that is down, if it may have data that nobody has reported. */
+export const awaitedUntilMs = ({ meta, status }: Node): number =>
+  millisOf(meta.updatedAt) + (status.message === NODE_MESSAGE.hostShutdown ? REBOOT_MS : CRASH_MS);
 
 export const isRestarting = (node: Node | undefined): boolean =>
   node?.status.state === DISCONNECTED && node.status.message === NODE_MESSAGE.restarting;

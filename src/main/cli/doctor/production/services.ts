@@ -12,7 +12,6 @@ import {
   BIND_LABEL,
   bindModeOf,
   protectionText,
-  ANONYMOUS,
 } from '../../../../shared/model/data/node-data.ts';
 import { withDependencies } from '../../../../shared/model/depends-on.ts';
 import { declaresPort } from '../../../../shared/model/services/declared-ports.ts';
@@ -132,10 +131,7 @@ function* ofTasks(facts: Facts, service: Service, data: ServiceData | undefined)
   if (host === undefined) return;
   // The volume's own finding says when the service is back.
   const followsVolume = facts.volumes.some(
-    ({ name: volume, record, usedBy, settings }) =>
-      (!ANONYMOUS.test(volume) || settings !== undefined) &&
-      isSticky(record?.mode) &&
-      usedBy.includes(name),
+    ({ record, usedBy }) => isSticky(record?.mode) && usedBy.includes(name),
   );
   if (hosts.length > 1 || followsVolume) return;
   const lack = secondHostFix(facts, host, [service]);

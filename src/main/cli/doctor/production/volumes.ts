@@ -152,6 +152,11 @@ function ofFailover(facts: Facts, volume: Volume, copy: VolumeStandby): Verdict 
 
 function* ofVolume(facts: Facts, volume: Volume): Iterable<Verdict> {
   const { name, record, host, usedBy, settings } = volume;
+  if (ANONYMOUS.test(name) && settings === undefined) {
+    // Its service has the finding about the loss of the data.
+    if (usedBy.length > 0) yield withoutCopy(facts, volume, false);
+    return;
+  }
   const backups = new VolumeBackups(facts, volume);
   const lack = backups.lack();
   const copy = completeCopiesOf(record).find(
@@ -199,12 +204,22 @@ function withoutCopy(facts: Facts, volume: Volume, hasBackup: boolean): Verdict 
   };
 }
 
+/** Whether it is an anonymous volume that only shares the copies of another, whose findings cover both. */
+const goesWithNamedVolume = (facts: Facts, { name, settings, usedBy }: NamedVolume): boolean =>
+  ANONYMOUS.test(name) &&
+  settings?.backup === undefined &&
+  facts.volumes.some(
+    (other) =>
+      !ANONYMOUS.test(other.name) &&
+      other.settings?.copies !== undefined &&
+      other.usedBy.some((service) => usedBy.includes(service)),
+  );
+
 export function* ofVolumes(facts: Facts): Iterable<Finding> {
   for (const volume of facts.volumes) {
     const { name, record, nodeIds, usedBy } = volume;
     if (record === undefined || record.state === VolumeRecordState.NEW) continue;
-    // Its service has a finding.
-    if (ANONYMOUS.test(name) && volume.settings === undefined) continue;
+    if (goesWithNamedVolume(facts, volume)) continue;
     const [host = volume.hostname] = facts.hosts.of(nodeIds);
     const services = facts.services.filter(({ spec }) => usedBy.includes(spec.annotations.name));
     const stacks = new Set(

@@ -25,6 +25,7 @@ import {
   type VolumeStandby,
 } from '../../../../shared/wire/gen/volume_records.ts';
 import type { Write } from '../../../cluster/store/controller.ts';
+import type { View } from '../../../cluster/store/view.ts';
 import type { Ledger } from '../../../workloads/volumes/leases/core/ledger.ts';
 import {
   whileHomeIsLost,
@@ -35,6 +36,7 @@ import { makeWay, startOperation } from '../../../workloads/volumes/moves/begin.
 import {
   failoverGroupOf,
   membersOf,
+  optionalVolumesOf,
   slotsOfAll,
   type Volume,
 } from '../../../workloads/volumes/moves/groups.ts';
@@ -44,7 +46,7 @@ import { failoverOf, volumeRecords } from '../../../workloads/volumes/stored.ts'
 import { unlessPassed } from './check-standbys.ts';
 import { hasReason, POLL_MS, type Route, routeOf } from './choose.ts';
 import { type Action, after, type Context, NOTHING } from './context.ts';
-import { currentCopiesOf, termsOf } from './lease-terms.ts';
+import { currentCopiesOf, currentCopyOn, termsOf } from './lease-terms.ts';
 import { otherNodes, type Refusal } from './targets.ts';
 import { isInFailedPool } from '../../../workloads/volumes/failed-pool.ts';
 
@@ -81,9 +83,9 @@ function storing(
   return { write: (tx) => volumeRecords.update(tx, id, { ...record, lease, failoverObstacle }) };
 }
 
-const copyOn = (record: VolumeRecord, { nodeId }: VolumePlace): VolumeStandby | undefined =>
-  leaseOf(record)?.standbys.some((each) => each.nodeId === nodeId) === true
-    ? currentCopiesOf(record).find(({ place }) => place?.nodeId === nodeId)
+const copyOn = (record: VolumeRecord, place: VolumePlace): VolumeStandby | undefined =>
+  leaseOf(record)?.standbys.some((each) => each.nodeId === place.nodeId) === true
+    ? currentCopyOn(record, place)
     : undefined;
 
 /** Of the standbys that are up and have a consistent copy of the whole group, the newest. A string says why there is none. */
@@ -196,12 +198,24 @@ function planOf(subject: Subject): Plan | string {
   return 'problem' in route ? route.problem : { source, target: route.target.place };
 }
 
+/** The anonymous volumes whose copy on the source is as new as the group's. None after an attempt that they may have made fail (ANON22). */
+function joiningVolumesOf(view: View, volume: Volume, source: VolumePlace): readonly Volume[] {
+  const { lease, outcome } = volume.value;
+  if (outcome !== undefined && outcome.operationId === lease?.operationId) return [];
+  const { capturedAt } = copyOn(volume.value, source) ?? {};
+  return optionalVolumesOf(view, volume).filter(
+    ({ value }) =>
+      isVolumeLost(view, value) && deepEqual(currentCopyOn(value, source)?.capturedAt, capturedAt),
+  );
+}
+
 const promotion =
-  ({ env, log, group }: Subject, { source, target }: Plan): Write =>
+  ({ env, log, volume, group }: Subject, { source, target }: Plan): Write =>
   (tx) => {
     makeWay(tx, env, group);
-    const operationId = startOperation(tx, env, group, ({ value }) => {
-      const { directory = '', capturedAt: dataAt, bytes = 0 } = copyOn(value, source) ?? {};
+    const volumes = [...group, ...joiningVolumesOf(tx, volume, source)];
+    const operationId = startOperation(tx, env, volumes, ({ value }) => {
+      const { directory = '', capturedAt: dataAt, bytes = 0 } = currentCopyOn(value, source) ?? {};
       const takeoverId = value.lease?.takeoverId ?? '';
       return {
         kind: FAILOVER,

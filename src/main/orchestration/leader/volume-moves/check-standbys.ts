@@ -10,6 +10,7 @@ import type { Node } from '../../../../shared/wire/gen/objects.ts';
 import { VolumeJobStatusState } from '../../../../shared/wire/gen/volume_jobs.ts';
 import { StartCheck, StartCheckState } from '../../../../shared/wire/gen/volume_records.ts';
 import { groupOf, type Volume } from '../../../workloads/volumes/moves/groups.ts';
+import { mayStayBehind } from '../../../workloads/volumes/node-data/kept-volumes.ts';
 import {
   checkOn,
   currentChecks,
@@ -166,11 +167,13 @@ function storing(volumes: readonly Volume[], startChecks: readonly StartCheck[])
   };
 }
 
-/** Of the volumes of a task that have standbys, the one with the lowest id acts. */
+/** Of the volumes of a task that have standbys, the one with the lowest id acts, unless it may stay behind. */
 export function checkStandbys(context: Context, volume: Volume): Action {
   const { view } = context;
   if (volume.value.standbys.length === 0) return storing([volume], []);
-  const volumes = groupOf(view, volume).filter(({ value }) => value.standbys.length > 0);
+  const volumes = groupOf(view, volume)
+    .filter(({ value }) => value.standbys.length > 0)
+    .toSorted((a, b) => Number(mayStayBehind(view, a.value)) - Number(mayStayBehind(view, b.value)));
   const again = after(context, CHECK_MS);
   if (volumes[0]?.id !== volume.id) return again;
   const digest = digestOf(tasksToCheck(view, volume));

@@ -20,13 +20,11 @@ import { startsFirstByDefault } from '../../../../shared/model/services/routed-u
 import { hasComposeDefaults } from '../../../../shared/model/compose-defaults.ts';
 import { keepsWrites } from '../../../../shared/model/data/sent-masks.ts';
 import { isWatched } from '../../../workloads/volumes/node-data/kept-volumes.ts';
-import { awaitedUntilMs } from './lost-anonymous.ts';
 import { bindingsOf, claimantOf } from '../../../workloads/volumes/bindings.ts';
-import { NODE_MESSAGE } from '../../../../shared/model/nodes/node-status.ts';
+import { awaitedUntilMs, NODE_MESSAGE } from '../../../../shared/model/nodes/node-status.ts';
 import { hasEnded, isDead, isDrained, isWanted } from '../../../../shared/model/states.ts';
 import { CAUSE_WORDS } from '../../../../shared/model/tasks/task-cause.ts';
 import { placeOf } from '../../../workloads/volumes/stored.ts';
-import { UNLESS_BACK } from './pin.ts';
 
 const { ROLLBACK_STARTED, ROLLBACK_PAUSED, ROLLBACK_COMPLETED } = UpdateStatusUpdateState;
 const ROLLED_BACK: ReadonlySet<UpdateStatusUpdateState | undefined> = new Set([
@@ -125,7 +123,8 @@ export function waitForLastWrites(
   if (node.status.message !== NODE_MESSAGE.hostShutdown || isDrained(node)) return undefined;
   const text =
     `${CAUSE_WORDS.volume}data that its last task may have left in an anonymous volume on node ` +
-    `${placeOf(node).hostname} (down: ${node.status.message}). ${UNLESS_BACK}`;
+    `${placeOf(node).hostname} (down: ${node.status.message}). ` +
+    'Unless the node is back soon, the task starts without that data. To start it now, drain the node';
   return { ...silent, text, untilMs: awaitedUntilMs(node) };
 }
 

@@ -43,7 +43,7 @@ import { CAUSE_WORDS } from '../../../../shared/model/tasks/task-cause.ts';
 import { durationText } from '../../../../shared/model/time.ts';
 import { hostTimeText } from '../../../../shared/model/host-time.ts';
 import { isFailoverReady } from '../../../../shared/model/data/volume-failover.ts';
-import { isExpendable } from '../../../workloads/volumes/node-data/kept-volumes.ts';
+import { ANONYMOUS } from '../../../../shared/model/data/node-data.ts';
 import { skeinCommand } from '../../../../shared/client/diagnosis/diagnosis.ts';
 import { restoreAdvice } from '../../../../shared/model/data/restore-advice.ts';
 import { knownVolumes } from '../../../workloads/volumes/known-volumes.ts';
@@ -185,13 +185,6 @@ function failoverHint(view: View, record: VolumeRecord): string {
 const hostnameOf = (view: View, { home }: Homed): string =>
   view.nodes.get(home.nodeId)?.description?.hostname ?? home.hostname;
 
-export const UNLESS_BACK =
-  'Unless the node is back soon, the task starts without that data. To start it now, drain the node';
-
-const WHILE_HOST_ANSWERS =
-  'The old task may still be serving, so repair or restart that node to keep its data. ' +
-  'Once its host has not answered for a minute, the task starts without that data. To start it now, drain the node';
-
 /** What to do about a volume whose node does not come back. @param isApart the task's other volumes must stay as they are */
 function recoveryAdvice(view: View, record: VolumeRecord, isApart = false): string {
   const { name } = record;
@@ -240,8 +233,6 @@ function whyNot(view: View, record: Homed, matches: (node: Node) => boolean): st
   const what = state === NodeStatusState.DOWN ? 'down' : 'not ready';
   const status = `(${message === '' ? what : `${what}: ${message}`})`;
   if (isFailoverReady(record)) return status;
-  if (isExpendable(view, record))
-    return `${status}. ${mayStillRunTasks(node) ? WHILE_HOST_ANSWERS : UNLESS_BACK}`;
   const waits = `${status}. The task starts when the node is back`;
   const { copies, backup } = settingsOf(view, record) ?? {};
   if (canBeRefilled(record, settingsOf(view, record)))
@@ -249,6 +240,8 @@ function whyNot(view: View, record: Homed, matches: (node: Node) => boolean): st
   if (copies !== undefined && (backup === undefined || remainingCopies(view, record).length > 0))
     return waits;
   const serving = mayStillRunTasks(node) ? '. The old task may still be serving' : '';
+  if (backup === undefined && ANONYMOUS.test(name))
+    return `${waits}${serving}. If the volume is only a cache, mount a tmpfs at its path. ${recoveryAdvice(view, record)}`;
   return backup !== undefined || record.receivesFiles
     ? `${waits}${serving}. ${recoveryAdvice(view, record)}`
     : `${waits}${serving}. If the volume is only a cache: skein volume update --mode per-node ${name}`;

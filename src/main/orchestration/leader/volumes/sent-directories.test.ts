@@ -12,7 +12,7 @@ import {
 } from '../../../../shared/wire/gen/volume_records.ts';
 import type { Init } from '../../../../shared/wire/runtime.ts';
 import { noteWritten, recordWritten } from '../../../workloads/volumes/node-data/attach.ts';
-import { anonymousRecords } from '../../../workloads/volumes/node-data/kept-volumes.ts';
+import { anonymousRecords } from '../../../workloads/volumes/node-data/anonymous-records.ts';
 import { volumeRecords } from '../../../workloads/volumes/stored.ts';
 import { markUnconfirmed } from '../../../workloads/volumes/unconfirmed.ts';
 import { LeaderLab } from '../testing/lab.ts';
@@ -20,7 +20,7 @@ import { sentDirectories } from './sent-directories.ts';
 
 const UNWRITTEN = { deleted: ['Caddyfile'] };
 
-/** Node a gives these answers about its volume. Its host never falls silent. */
+/** Node a gives these answers about its volume. */
 async function checked(...answers: (Init<SentChanges> | string)[]) {
   const lab = new LeaderLab();
   const preview = (): Promise<SentChanges | string> => {
@@ -28,7 +28,7 @@ async function checked(...answers: (Init<SentChanges> | string)[]) {
     return Promise.resolve(typeof answer === 'string' ? answer : SentChanges.create(answer));
   };
   lab.lead((leading) => [
-    sentDirectories(leading, { holders: () => [], preview }, { silenceMsOf: () => 0 }),
+    sentDirectories(leading, { holders: () => [], preview }),
   ]);
   await lab.write((tx) => {
     const description = { engine: { plugins: [{ type: FACTS.mounts, name: 'previews' }] } };
@@ -39,7 +39,7 @@ async function checked(...answers: (Init<SentChanges> | string)[]) {
     const mode = { case: 'replicated', value: { replicas: 1n } } as const;
     const annotations = { name: 'web', labels: { 'com.skein.defaults': 'compose' } };
     tx.services.create(Service.create({ id: 'web', spec: { annotations, task, mode } }));
-    const slot = { serviceId: 'web', serviceAnnotations: annotations, slot: 1 };
+    const slot = { serviceId: 'web', serviceAnnotations: annotations, slot: 1, nodeId: 'a' };
     tx.tasks.create(Task.create({ id: 't', ...slot, spec: task, desiredState: TaskState.RUNNING }));
     const record = VolumeRecord.create({
       name: 'conf',
@@ -91,7 +91,7 @@ test('[VAPI22] a directory that was written, has only placeholders or was never 
   }
 });
 
-test('[VAPI22] [ANON21] a directory on a host that still answers is reset, unless its task has anonymous data', async () => {
+test('[VAPI22] [ANON9] a directory on a node that is down is reset, unless its task has anonymous data', async () => {
   for (const hasData of [false, true]) {
     const lab = await checked(UNWRITTEN);
     await lab.write((tx) => {

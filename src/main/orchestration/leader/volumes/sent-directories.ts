@@ -2,7 +2,7 @@
 import { hasMountAbility } from '../../../../shared/model/data/mount-labels.ts';
 import { millisOf, timestampOf } from '../../../../shared/model/time.ts';
 import { canBeRefilled } from '../../../../shared/model/data/volume-place.ts';
-import { isAlive } from '../../../../shared/model/states.ts';
+import { isAlive, isDrained, isWanted } from '../../../../shared/model/states.ts';
 import type { SentChanges } from '../../../../shared/wire/gen/consequences.ts';
 import { NodeStatusState } from '../../../../shared/wire/gen/types.ts';
 import {
@@ -18,17 +18,22 @@ import type {
 import type { View } from '../../../cluster/store/view.ts';
 import type { VolumeInventory } from '../../../workloads/volumes/inventory.ts';
 import { volumeOf } from '../../../workloads/volumes/moves/begin.ts';
-import { taskGroupOf, slotsOfAll, type Volume } from '../../../workloads/volumes/moves/groups.ts';
+import { type BoundSlot, taskGroupOf, slotsOfAll, type Volume } from '../../../workloads/volumes/moves/groups.ts';
 import { homeNodesOf } from '../../../workloads/volumes/moves/wishes.ts';
 import { reset } from '../../../workloads/volumes/operations.ts';
 import { emptyArchiveFor, showsOnlySentFiles } from '../../../workloads/volumes/only-sent-files.ts';
 import { settingsOf, volumeRecords } from '../../../workloads/volumes/stored.ts';
-import { type Hosts, mayLeaveHome, SILENCE_MS, type Timing } from './lost-anonymous.ts';
+import { constraintTest } from '../../../../shared/model/placement/constraints.ts';
+import { awaitedUntilMs, isAvailable, isGivenUp } from '../../../../shared/model/nodes/node-status.ts';
+import { isSameMachine } from '../../../workloads/volumes/machines.ts';
+import { dataHomesOf } from './left-anonymous.ts';
 
 const CHECK_EVERY_MS = 15_000;
 /** The node reads all sent files for a check, so the pause after it is at least this multiple of its duration. */
 const IDLE_FACTOR = 50;
 const LOST_POLL_MS = 1000;
+/** The hosts of a restored cluster may be about to join it. */
+const REJOIN_MS = 60_000;
 /** A container may have written after the last check, so a refill is reported for this long. */
 const REPORTED_MS = 24 * 3_600_000;
 
@@ -37,23 +42,39 @@ const change =
   (tx) =>
     volumeRecords.update(tx, id, { ...volumeOf(tx, id).value, ...fields });
 
-function isRefillDue(view: View, volume: Volume, timing: Timing): boolean {
+/** Whether a slot has waited long enough for the lost home of the directory. */
+function mayLeaveHome(
+  view: View,
+  { service, slot }: BoundSlot,
+  record: VolumeRecord,
+  nowMs: number,
+): boolean {
+  if (!view.tasks.bySlot(service.id, slot).some(isWanted) || record.staysDuringDrain) return false;
+  const homes = dataHomesOf(view, service, slot);
+  // The task goes where its other data is, as after a failover.
+  if (homes.length > 0) return !homes.some((id) => isSameMachine(view, record.home?.nodeId ?? '', id));
+  const matches = constraintTest(service.spec.task.placement?.constraints ?? []);
+  const isOver = homeNodesOf(view, record).every(
+    (node) => isDrained(node) || (isGivenUp(node) && nowMs >= awaitedUntilMs(node)),
+  );
+  return isOver && [...view.nodes.all()].some((node) => isAvailable(node) && matches(node));
+}
+
+function isRefillDue(view: View, volume: Volume, nowMs: number): boolean {
   const { value: record } = volume;
   const slots = slotsOfAll(view, [volume]);
   return (
     canBeRefilled(record, settingsOf(view, record)) &&
     homeNodesOf(view, record).every(({ status }) => status.state === NodeStatusState.DOWN) &&
-    // The hosts of a restored cluster may be about to join it.
-    timing.nowMs >= millisOf(record.unconfirmed?.since) + SILENCE_MS &&
+    nowMs >= millisOf(record.unconfirmed?.since) + REJOIN_MS &&
     taskGroupOf(view, volume).every(({ value }) => value.operation === undefined) &&
-    slots.some((slot) => mayLeaveHome(view, slot, record, timing))
+    slots.some((slot) => mayLeaveHome(view, slot, record, nowMs))
   );
 }
 
 export function sentDirectories(
   { store, env, log }: Leading,
   inventory: VolumeInventory,
-  { silenceMsOf }: Hosts,
 ): Controller {
   /** By record ID. A volume that was found written is not checked again in this term. */
   const dueMs = new Map<string, number>();
@@ -92,7 +113,7 @@ export function sentDirectories(
       if (refilledAt !== undefined && nowMs >= millisOf(refilledAt) + REPORTED_MS) {
         yield change(id, { refilledAt: undefined });
       } else if (home === undefined && hasOnlySentFiles) {
-        if (!store.head((view) => isRefillDue(view, volume, { nowMs, silenceMsOf })))
+        if (!store.head((view) => isRefillDue(view, volume, nowMs)))
           return nowMs + LOST_POLL_MS;
         log.warn({ volume: name }, 'filling a lost volume with its sent files again');
         yield (tx) => {

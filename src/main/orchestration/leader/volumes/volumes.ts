@@ -25,10 +25,8 @@ import { lastReportMs } from '../services/core/tasks.ts';
 import { eachTask, type Part } from '../rows.ts';
 import { hasPrepared } from './evidence.ts';
 import { confirmForWriter, type Edit, enlist, nextEdit } from './observe.ts';
-import {
-  anonymousRecords,
-  volumeMountsOf,
-} from '../../../workloads/volumes/node-data/kept-volumes.ts';
+import { anonymousRecords } from '../../../workloads/volumes/node-data/anonymous-records.ts';
+import { volumeMountsOf } from '../../../workloads/volumes/node-data/kept-volumes.ts';
 
 /** Precedes the id of a tentative record in a key. Any other key is the id of a service. */
 const TENTATIVE = 'tentative ';

@@ -30,7 +30,7 @@ import type { VolumeInventory } from '../../../workloads/volumes/inventory.ts';
 import { containerLabelsOf, joinsOf } from '../../../../shared/model/tasks/host-access.ts';
 import { claimSources } from './source-pin.ts';
 import type { Node } from '../../../../shared/wire/gen/objects.ts';
-import { anonymousRecords } from '../../../workloads/volumes/node-data/kept-volumes.ts';
+import { anonymousRecords } from '../../../workloads/volumes/node-data/anonymous-records.ts';
 
 type Model = Pick<TaskRow, 'serviceId' | 'shared'>;
 

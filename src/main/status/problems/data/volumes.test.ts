@@ -32,7 +32,7 @@ import { labContext } from '../testing/context.ts';
 import { silentLog } from '../../../log.ts';
 import { TrackedSource } from '../tracked-source.ts';
 import { AnonymousRecord } from '../../../../shared/wire/gen/mounts.ts';
-import { anonymousRecords } from '../../../workloads/volumes/node-data/kept-volumes.ts';
+import { anonymousRecords } from '../../../workloads/volumes/node-data/anonymous-records.ts';
 
 const HOME = { nodeId: 'a', hostname: 'a' };
 

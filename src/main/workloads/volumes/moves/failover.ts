@@ -15,7 +15,7 @@ import type {
 import type { Transaction } from '../../../cluster/store/transaction.ts';
 import type { View } from '../../../cluster/store/view.ts';
 import { makeWay, refuseBusy, startOperation, targetOf, volumeOf } from './begin.ts';
-import { failoverGroupOf, taskGroupOf, type Volume } from './groups.ts';
+import { failoverGroupOf, optionalVolumesOf, taskGroupOf, type Volume } from './groups.ts';
 import { checkOn, currentChecks, whyNotPassed } from './start-checks.ts';
 import { isVolumeLost } from './wishes.ts';
 import { restoreAdvice } from '../../../../shared/model/data/restore-advice.ts';
@@ -77,7 +77,8 @@ export function planFailover(view: View, { id, nodeId }: FailOverVolumeRequest):
   const { place: source } = newestCopy(view, volume);
   const lost = failoverGroupOf(view, volume).filter((each) => needsFailover(view, each));
   const copies = new Map<Volume, Fallback>();
-  for (const each of lost) {
+  const optional = optionalVolumesOf(view, volume).filter((each) => needsFailover(view, each));
+  for (const each of [...lost, ...optional]) {
     const copy = fallbacksOf(each.value).find(({ place }) => place.nodeId === source.nodeId);
     if (copy === undefined) continue;
     refuseBusy(view, each, FAILOVER);

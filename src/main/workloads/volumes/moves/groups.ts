@@ -71,7 +71,7 @@ import { tiesOf } from '../node-data/binds.ts';
 import { fileTiesOf } from '../node-data/file-copies.ts';
 import { nodesForAll } from '../../../../shared/model/data/stack-copies.ts';
 import { isRun } from '../../../../shared/model/services/runs.ts';
-import { isExpendable } from '../node-data/kept-volumes.ts';
+import { mayStayBehind } from '../node-data/kept-volumes.ts';
 
 export type Volume = Stored<VolumeRecord>;
 
@@ -87,7 +87,7 @@ export function slotsOf(view: View, { id, value }: Volume): readonly BoundSlot[]
     const service = view.services.byName(user.service);
     if (service === undefined) return [];
     const isOwn =
-      isExpendable(view, value) ||
+      mayStayBehind(view, value) ||
       volumeNameOf(value.source, claimantOfSlot(service, user.slot)).scope === 'slot';
     const rows = isOwn ? [] : view.tasks.byService(service.id);
     const others = rows.filter((row) => row.desiredState < TaskState.REMOVE).map((row) => row.slot);
@@ -210,9 +210,16 @@ export function groupOf(view: View, volume: Volume, targets?: readonly Node[]): 
     : taskGroupOf(view, volume);
 }
 
-/** Those of the group that a failover needs: an anonymous volume without copies does not prevent one (ANON23). */
+/** Those of the group that a failover needs: an anonymous volume without settings does not prevent one (ANON23). */
 export const failoverGroupOf = (view: View, volume: Volume): readonly Volume[] =>
-  groupOf(view, volume).filter(({ id, value }) => id === volume.id || !isExpendable(view, value));
+  groupOf(view, volume).filter(({ id, value }) => id === volume.id || !mayStayBehind(view, value));
+
+/** The others of the group. They join the copies and failovers of the rest where that holds nothing up (ANON22). */
+export const optionalVolumesOf = (view: View, volume: Volume): readonly Volume[] =>
+  groupOf(view, volume).filter(
+    ({ id, value }) =>
+      id !== volume.id && mayStayBehind(view, value) && value.operation === undefined,
+  );
 
 export const byId = (a: Volume, b: Volume): number => (a.id < b.id ? -1 : 1);
 

@@ -1,33 +1,18 @@
 /** The anonymous volumes that a slot keeps. Its tasks mount them by name, so the rules of named volumes apply (ANON6). */
 import { hasComposeDefaults } from '../../../../shared/model/compose-defaults.ts';
-import { type Claimant, dataKindOf } from '../../../../shared/model/data/data.ts';
-import { cleanPath, mountsOf } from '../../../../shared/model/tasks/docker-socket.ts';
+import type { Claimant } from '../../../../shared/model/data/data.ts';
+import { mountsOf } from '../../../../shared/model/tasks/docker-socket.ts';
 import { isEngineNode } from '../../../../shared/model/nodes/engines.ts';
 import { ANONYMOUS } from '../../../../shared/model/data/node-data.ts';
 import { localVolumesOf } from '../../../../shared/model/data/volumes.ts';
-import { AnonymousRecord } from '../../../../shared/wire/gen/mounts.ts';
+import type { AnonymousRecord } from '../../../../shared/wire/gen/mounts.ts';
 import type { Service } from '../../../../shared/wire/gen/objects.ts';
-import { Mount, MountType } from '../../../../shared/wire/gen/types.ts';
+import type { Mount } from '../../../../shared/wire/gen/types.ts';
 import type { VolumeRecord, AnonymousMount } from '../../../../shared/wire/gen/volume_records.ts';
-import { RecordKind, type Stored } from '../../../cluster/store/record-kind.ts';
 import type { TaskRow, View } from '../../../cluster/store/view.ts';
-import { policyModeOf, settingsOf, volumeRecords } from '../stored.ts';
+import { declaredSettingsOf, policyModeOf, volumeRecords } from '../stored.ts';
+import { anonymousRecords, anonymousRecordsOf, mountOfEntry } from './anonymous-records.ts';
 import { mountsRecordOf, writtenTargetsOf } from './stored.ts';
-
-type ServiceSlot = Pick<AnonymousRecord, 'serviceId' | 'slot'>;
-
-const keyOf = ({ serviceId, slot }: ServiceSlot): string => `${serviceId}.${slot}`;
-
-export const anonymousRecords = new RecordKind<AnonymousRecord>(
-  'anonymous-volume',
-  AnonymousRecord,
-  keyOf,
-);
-
-export const anonymousRecordsOf = (
-  view: View,
-  slot: ServiceSlot,
-): readonly Stored<AnonymousRecord>[] => anonymousRecords.find(view, keyOf(slot));
 
 /** Undefined once a user has removed the volume. */
 export const volumeRecordOf = (view: View, { volume }: AnonymousRecord): VolumeRecord | undefined =>
@@ -55,13 +40,9 @@ const NONE: readonly Mount[] = [];
 /** The mounts that a task gets in addition to its spec's, or in place of their anonymous volumes. */
 export function keptMountsOf(view: View, task: Claimant): readonly Mount[] {
   if (!hasComposeDefaults(task.serviceAnnotations)) return NONE;
-  return anonymousRecordsOf(view, task).flatMap(({ value }) => {
-    const { target, volume: source, isDeclared, isDetached } = value;
-    if (isDetached || volumeRecordOf(view, value) === undefined) return [];
-    const asked = mountsOf(task.spec).find((mount) => cleanPath(mount.target) === target);
-    if (asked !== undefined) return dataKindOf(asked) === 'anonymous' ? { ...asked, source } : [];
-    return isDeclared ? [] : Mount.create({ type: MountType.VOLUME, source, target });
-  });
+  return anonymousRecordsOf(view, task).flatMap(({ value }) =>
+    volumeRecordOf(view, value) === undefined ? [] : (mountOfEntry(value, task.spec) ?? []),
+  );
 }
 
 /** The slots that keep a volume, with or without a task, in ascending order. */
@@ -84,10 +65,10 @@ export function volumeMountsOf(view: View, task: Claimant): readonly Mount[] {
 const namesVolume = (service: Service | undefined, name: string): boolean =>
   service !== undefined && mountsOf(service.spec.task).some(({ source }) => source === name);
 
-/** Whether tasks start without this volume when its node is lost: it is anonymous, and no user has set anything for it or mounted it by name (ANON9). */
-export const isExpendable = (view: View, record: VolumeRecord): boolean =>
+/** Whether the task's other data may fail over without this volume: it is anonymous, and no user has set anything for it or mounted it by name (ANON23). */
+export const mayStayBehind = (view: View, record: VolumeRecord): boolean =>
   ANONYMOUS.test(record.name) &&
-  (settingsOf(view, record) ?? policyModeOf(view, record.name, record.source)) === undefined &&
+  (declaredSettingsOf(view, record) ?? policyModeOf(view, record.name, record.source)) === undefined &&
   !record.users.some(({ service }) => namesVolume(view.services.byName(service), record.name)) &&
   record.users.some(({ service, slot }) =>
     anonymousRecordsOf(view, { serviceId: view.services.byName(service)?.id ?? '', slot }).some(

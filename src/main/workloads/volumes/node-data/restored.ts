@@ -9,7 +9,8 @@ import type { Transaction } from '../../../cluster/store/transaction.ts';
 import { serviceMounts, taskMounts } from '../mounts.ts';
 import { volumeRecords } from '../stored.ts';
 import { ATTACHED, detachedRecordOf, leaveBehind, markInterim, noteWritten } from './attach.ts';
-import { anonymousMountOf, anonymousRecords, volumeRecordOf } from './kept-volumes.ts';
+import { anonymousRecords } from './anonymous-records.ts';
+import { anonymousMountOf, volumeRecordOf } from './kept-volumes.ts';
 
 /** Records whose volume a restore has created. It stays detached until it has its data, because the restore may fail. */
 export function recordOwner(
