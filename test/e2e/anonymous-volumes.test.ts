@@ -121,15 +121,15 @@ describe('anonymous volumes', { skip: whyNoEngine() ?? false }, () => {
     assert.equal(await inside('cat /static/file'), '1');
   });
 
-  longTest('[ANON6] the data outlives all containers of a stopped service', async () => {
+  longTest('[ANON6] the data outlives all containers of a service', async () => {
     const { engine } = (await running()).host;
-    await skein('service', 'stop', 'site_blog');
+    await skein('service', 'scale', 'site_blog=0');
     await until(
       'the containers are gone',
       LIMIT_MS,
       async () => (await engine.docker('ps', '-aq', '--filter=name=site_blog')).trim() === '',
     );
-    await skein('service', 'start', 'site_blog');
+    await skein('service', 'scale', 'site_blog=1');
     await assertData();
   });
 

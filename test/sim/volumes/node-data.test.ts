@@ -12,6 +12,7 @@ import {
 import { believeMounts } from '../../../src/main/workloads/volumes/node-data/reports.ts';
 import { realEnv } from '../../../src/main/env.ts';
 import { DEFAULTS_LABEL } from '../../../src/shared/model/compose-defaults.ts';
+import { startedSpec, stoppedSpec } from '../../../src/shared/model/stopped.ts';
 import { withNeeds } from '../../../src/shared/model/depends-on.ts';
 import { BIND_LABEL, VOLUMES_FROM_LABEL } from '../../../src/shared/model/data/node-data.ts';
 import {
@@ -770,4 +771,36 @@ test('[VOL2] a service does not start empty after its anonymous volume was prune
   assert.ok(engine.prune(VOLUME));
   await deploy('db', COMPOSE);
   assert.deepEqual([where(), cluster.records(VOLUME)[0]?.state], [[], VolumeRecordState.MISSING]);
+});
+
+test('[HIST3] a stopped service with a volume keeps its last container until it is started or removed', async () => {
+  for (const [options, count] of [
+    [{ mounts: [DATA] }, 1],
+    [COMPOSE, 1],
+    [{ mounts: [] }, 0],
+  ] as const) {
+    const { cluster, crash, pass } = await withWatchedVolume(options);
+    const change = async (edit: (spec: ServiceSpec) => ServiceSpec) => {
+      const { id: serviceId, meta, spec } = cluster.service('db') ?? assert.fail();
+      const request = { serviceId, serviceVersion: meta.version, spec: edit(spec) };
+      await cluster.during(cluster.stage.leader().control.ask('operator', 'UpdateService', request));
+      await pass(20);
+    };
+    const containers = () =>
+      cluster.engines
+        .flatMap((engine) => [...engine.containers.values()])
+        .filter(({ isRemoved }) => !isRemoved)
+        .map(({ isRunning }) => isRunning);
+    await crash();
+    await change(stoppedSpec);
+    cluster.stage.begin();
+    await pass(60);
+    assert.deepEqual(containers(), Array(count).fill(false));
+    await change(startedSpec);
+    assert.deepEqual(containers(), [true]);
+    await change(stoppedSpec);
+    await cluster.remove('db');
+    await pass(20);
+    assert.deepEqual(containers(), []);
+  }
 });

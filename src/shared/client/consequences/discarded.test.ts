@@ -39,7 +39,7 @@ test('[ANON19] an anonymous volume that only hides dependencies in a sent direct
   assert.equal(warnings('/other/node_modules', false, 'compose'), 0);
 });
 
-test('[ANON28] a stop or removal warns about exactly the volumes that a plain prune deletes', () => {
+test('[ANON28] a removal warns about exactly the volumes that a plain prune deletes', () => {
   const mounts = [{ type: MountType.VOLUME, target: '/data' }];
   const service = Service.create({
     spec: {
@@ -60,9 +60,9 @@ test('[ANON28] a stop or removal warns about exactly the volumes that a plain pr
       .map(({ text }) => text)
       .join();
   };
-  for (const verb of ['stop', 'remove'])
-    assert.match(textOf(verb, ['old', 'new']), /\(old\).*docker volume prune/);
-  assert.equal(textOf('stop', ['new']), '');
+  assert.match(textOf('remove', ['old', 'new']), /\(old\).*docker volume prune/);
+  assert.doesNotMatch(textOf('remove', ['new']), /prune/);
+  assert.equal(textOf('stop', ['old']), '');
   assert.equal(textOf('restart', ['old']), '');
   assert.equal(textOf('remove', ['old'], true), '');
 });

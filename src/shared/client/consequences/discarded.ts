@@ -210,7 +210,8 @@ export function* discarded(update: Update): Iterable<Finding> {
     for (const finding of lostVolumes(facts, stored, effect)) yield { ...finding, dangerous };
   }
   if (stored !== undefined) yield* ofWritten(update, stored);
-  if (stored !== undefined && taskCount(after.spec) < taskCount(stored.spec))
+  // A stopped service keeps its containers.
+  if (stored && !isStopped(after.spec) && taskCount(after.spec) < taskCount(stored.spec))
     yield* prunableVolumes(facts, stored);
   for (const use of introduced(update, holdsData))
     if (use.mount !== undefined && !keepsWrites(after.spec, use.target))

@@ -1,6 +1,8 @@
 /** Deletes removed tasks once they have ended, and task history beyond the retention limit. */
 import { writesSharableData } from '../../../../shared/model/data/data.ts';
+import { localVolumesOf } from '../../../../shared/model/data/volumes.ts';
 import { isDead } from '../../../../shared/model/states.ts';
+import { isStopped } from '../../../../shared/model/stopped.ts';
 import type { Cluster, Service } from '../../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
 import type { Change, TaskChange } from '../../../cluster/store/transaction.ts';
@@ -11,7 +13,9 @@ import type {
   Reconciliation,
   Enqueue,
 } from '../../../cluster/store/controller.ts';
-import { volumeHolderIn } from '../volumes/anonymous.ts';
+import { mayKeepVolumes, volumeHolderIn } from '../volumes/anonymous.ts';
+import { hasStarted } from '../volumes/evidence.ts';
+import { newestFirst } from '../services/core/tasks.ts';
 import { isGlobal } from '../services/core/rules.ts';
 import { slotOf } from '../services/core/survey.ts';
 import { type Part, eachTask, rowsOf } from '../rows.ts';
@@ -64,6 +68,9 @@ export class History implements Controller {
           enqueue(ALL);
       } else if (change.kind === 'service' && change.action === 'update') {
         if (attemptsOf(change.old) !== attemptsOf(change.object)) enqueue(change.object.id);
+        if (isStopped(change.old.spec)) this.#recheckRemoved(change.object.id);
+      } else if (change.kind === 'service' && change.action === 'remove') {
+        if (isStopped(change.object.spec)) this.#recheckRemoved(change.object.id);
       }
     }
     if (this.#tasks.size + this.#slots.size === before) return;
@@ -101,8 +108,8 @@ export class History implements Controller {
     if (isHistory(row) && !isHistory(old)) return true;
     if (old.desiredState === TaskState.READY && row.desiredState > TaskState.READY) return true;
     if (!this.#isShort) return false;
-    const hasStarted = old.state < TaskState.STARTING && row.state >= TaskState.STARTING;
-    return (hasStarted || (isUnprepared(old) && !isUnprepared(row))) && this.#hasOthers(row);
+    const isStart = old.state < TaskState.STARTING && row.state >= TaskState.STARTING;
+    return (isStart || (isUnprepared(old) && !isUnprepared(row))) && this.#hasOthers(row);
   }
 
   #noteSlot({ serviceId, slot, nodeId }: SlotOfTask): void {
@@ -113,6 +120,15 @@ export class History implements Controller {
   #onLost(nodeId: string): void {
     this.#leading.store.head((view) => {
       for (const row of view.tasks.byNode(nodeId)) {
+        if (row.desiredState === TaskState.REMOVE) this.#tasks.add(row.id);
+      }
+    });
+  }
+
+  /** The tasks that were kept for a stopped service may no longer be needed. */
+  #recheckRemoved(serviceId: string): void {
+    this.#leading.store.head((view) => {
+      for (const row of view.tasks.byService(serviceId)) {
         if (row.desiredState === TaskState.REMOVE) this.#tasks.add(row.id);
       }
     });
@@ -199,7 +215,16 @@ function mayDelete(view: View, row: TaskRow | undefined): boolean {
   // The next writer of its data waits for this task to end, which a down node may still report.
   const isBeyondReach =
     node === undefined || (isDead(node) && !writesSharableData(row.shared().spec));
-  return isRemovable(row, isBeyondReach);
+  return isRemovable(row, isBeyondReach) && (node === undefined || !holdsVolumes(view, row));
+}
+
+/** Whether it is the last task of a stopped service's slot, whose container keeps `docker volume prune` from its volumes (HIST3). */
+function holdsVolumes(view: View, row: TaskRow): boolean {
+  const service = view.services.get(row.serviceId);
+  if (service === undefined || !isStopped(service.spec)) return false;
+  if (localVolumesOf(row.shared().spec).length === 0 && !mayKeepVolumes(view, service)) return false;
+  const rows = rowsOf(view, service.id, slotOf(row, { isGlobal: isGlobal(service) }));
+  return newestFirst(rows).find(hasStarted)?.id === row.id;
 }
 
 function surplusOf(view: View, place: SlotOfTask, clusterLimit: number): readonly string[] {
