@@ -162,7 +162,8 @@ function* onUnreportedNodes(update: Update): Iterable<Finding> {
     if (isExternalOfStack(after.spec, use) || facts.keysOfVolume(key, after.spec)?.length) continue;
     if (facts.volumes().some(({ name, record }) => name === key && record !== undefined)) continue;
     const text = `service ${after.name} may start on a new, empty volume ${use.name}. If its data is on a node that is down (${nodeNames(down)}), wait until that node is up`;
-    yield left(update, use, text);
+    // Nothing would list the old data afterwards.
+    yield { ...left(update, use, text), dangerous: true };
   }
 }
 

@@ -67,11 +67,13 @@ function textsOf(spec: ServiceSpec, holders: string[] = []): string[] {
     keysOfVolume: () => holders,
     unreportedNodes: () => [NODES[0]!],
   };
-  return consequences(facts, PlannedChange.create({ specs: [spec] })).map(({ text }) => text);
+  return consequences(facts, PlannedChange.create({ specs: [spec] })).map(
+    ({ text, dangerous }) => `${dangerous ? 'danger' : 'warning'}: ${text}`,
+  );
 }
 
-test('[CHG36] a new volume warns if a node that is down could have it', () => {
-  assert.match(textsOf(app(false)).join(), /empty volume data\. If .* down \(a\)/);
+test('[CHG36] a new volume is a danger if a node that is down could have it', () => {
+  assert.match(textsOf(app(false)).join(), /^danger: .*empty volume data\. If .* down \(a\)/);
   assert.deepEqual(textsOf(app(false), ['data']), []);
   assert.deepEqual(textsOf(app(false, AWAY)), []);
 });
