@@ -153,23 +153,26 @@ describe('anonymous volumes', { skip: whyNoEngine() ?? false }, () => {
     await skein('node', 'update', '--availability=active', host.name);
   });
 
-  longTest('[ANON9] the command of a waiting task starts it empty, and adopt returns to the data', async () => {
-    const { host } = await running();
-    await host.daemon.kill();
-    await host.engine.stop();
-    // The task names one volume at a time.
-    const names = new Set<string>();
-    await until('the three volumes are reset', LIMIT_MS, async () => {
-      const tasks = await skein('service', 'ps', '--no-trunc', 'site_blog');
-      for (const [, name = ''] of tasks.matchAll(/skein volume reset (\w+)/g)) {
-        if (!names.has(name)) await skein('volume', 'reset', '--yes', name);
-        names.add(name);
-      }
-      return names.size === 3;
-    });
-    assert.equal(await inside('ls /data', others(host)), '');
-    await powerOn(host);
-    for (const name of names) await skein('volume', 'adopt', '--yes', name, host.name);
-    await assertData([host]);
-  });
+  longTest(
+    '[ANON9] the command of a waiting task starts it empty, and adopt returns to the data',
+    async () => {
+      const { host } = await running();
+      await host.daemon.kill();
+      await host.engine.stop();
+      // The task names one volume at a time.
+      const names = new Set<string>();
+      await until('the three volumes are reset', LIMIT_MS, async () => {
+        const tasks = await skein('service', 'ps', '--no-trunc', 'site_blog');
+        for (const [, name = ''] of tasks.matchAll(/skein volume reset (\w+)/g)) {
+          if (!names.has(name)) await skein('volume', 'reset', '--yes', name);
+          names.add(name);
+        }
+        return names.size === 3;
+      });
+      assert.equal(await inside('ls /data', others(host)), '');
+      await powerOn(host);
+      for (const name of names) await skein('volume', 'adopt', '--yes', name, host.name);
+      await assertData([host]);
+    },
+  );
 });

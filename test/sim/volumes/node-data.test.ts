@@ -749,7 +749,9 @@ test('[ANON9] a slot waits for the node of its volume, even if that is drained, 
   await set(home, DRAIN);
   await pass(600);
   assert.deepEqual([left(), where()], [[], [home]]);
-  await cluster.write((tx) => reset(tx, cluster.records(VOLUME)[0]?.id ?? '', cluster.stage.nowMs()));
+  await cluster.write((tx) =>
+    reset(tx, cluster.records(VOLUME)[0]?.id ?? '', cluster.stage.nowMs()),
+  );
   await pass(30);
   assert.equal(where().filter((id) => id !== home).length, 1);
 });
@@ -783,7 +785,9 @@ test('[HIST3] a stopped service with a volume keeps its last container until it 
     const change = async (edit: (spec: ServiceSpec) => ServiceSpec) => {
       const { id: serviceId, meta, spec } = cluster.service('db') ?? assert.fail();
       const request = { serviceId, serviceVersion: meta.version, spec: edit(spec) };
-      await cluster.during(cluster.stage.leader().control.ask('operator', 'UpdateService', request));
+      await cluster.during(
+        cluster.stage.leader().control.ask('operator', 'UpdateService', request),
+      );
       await pass(20);
     };
     const containers = () =>

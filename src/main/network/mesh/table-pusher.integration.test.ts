@@ -10,7 +10,6 @@ import { TestEdge } from '../../../../test/support/edge.ts';
 import { ask, served, service, TestMesh, TIMEOUT_MS } from '../../../../test/support/mesh.ts';
 import { until } from '../../../../test/support/until.ts';
 import { CONTAINER_PATH } from '../../../shared/host/peers/container-check.ts';
-import { PeerSession } from '../../../shared/host/peers/peer-session.ts';
 import { Peers } from '../../../shared/host/peers/peers.ts';
 import { postTables } from '../../../shared/host/peers/pushed-tables.ts';
 import { OUTAGE_PREFIXES } from '../../../shared/model/nodes/engine-outage.ts';

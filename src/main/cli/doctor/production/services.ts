@@ -8,11 +8,7 @@ import {
   declaredSpecData,
 } from '../../../../shared/model/data/data.ts';
 import { DATA_LABEL, replicasShare, SHARED } from '../../../../shared/model/data/data-sharing.ts';
-import {
-  BIND_LABEL,
-  bindModeOf,
-  protectionText,
-} from '../../../../shared/model/data/node-data.ts';
+import { BIND_LABEL, bindModeOf, protectionText } from '../../../../shared/model/data/node-data.ts';
 import { withDependencies } from '../../../../shared/model/depends-on.ts';
 import { declaresPort } from '../../../../shared/model/services/declared-ports.ts';
 import { isServer } from '../../../../shared/model/services/servers.ts';

@@ -222,7 +222,8 @@ function mayDelete(view: View, row: TaskRow | undefined): boolean {
 function holdsVolumes(view: View, row: TaskRow): boolean {
   const service = view.services.get(row.serviceId);
   if (service === undefined || !isStopped(service.spec)) return false;
-  if (localVolumesOf(row.shared().spec).length === 0 && !mayKeepVolumes(view, service)) return false;
+  if (localVolumesOf(row.shared().spec).length === 0 && !mayKeepVolumes(view, service))
+    return false;
   const rows = rowsOf(view, service.id, slotOf(row, { isGlobal: isGlobal(service) }));
   return newestFirst(rows).find(hasStarted)?.id === row.id;
 }

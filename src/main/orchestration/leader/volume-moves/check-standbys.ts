@@ -173,7 +173,9 @@ export function checkStandbys(context: Context, volume: Volume): Action {
   if (volume.value.standbys.length === 0) return storing([volume], []);
   const volumes = groupOf(view, volume)
     .filter(({ value }) => value.standbys.length > 0)
-    .toSorted((a, b) => Number(mayStayBehind(view, a.value)) - Number(mayStayBehind(view, b.value)));
+    .toSorted(
+      (a, b) => Number(mayStayBehind(view, a.value)) - Number(mayStayBehind(view, b.value)),
+    );
   const again = after(context, CHECK_MS);
   if (volumes[0]?.id !== volume.id) return again;
   const digest = digestOf(tasksToCheck(view, volume));

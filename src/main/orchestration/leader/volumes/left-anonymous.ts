@@ -15,7 +15,10 @@ import { homeNodesOf, isVolumeLost } from '../../../workloads/volumes/moves/wish
 import { anonymousRecords } from '../../../workloads/volumes/node-data/anonymous-records.ts';
 import { leaveBehind } from '../../../workloads/volumes/node-data/attach.ts';
 import { tiesOf } from '../../../workloads/volumes/node-data/binds.ts';
-import { mayStayBehind, volumeRecordOf } from '../../../workloads/volumes/node-data/kept-volumes.ts';
+import {
+  mayStayBehind,
+  volumeRecordOf,
+} from '../../../workloads/volumes/node-data/kept-volumes.ts';
 import { settingsOf, volumeRecords } from '../../../workloads/volumes/stored.ts';
 
 /** While a node is down, many kinds of change can let a slot leave it. */
@@ -34,7 +37,8 @@ export function dataHomesOf(
       .flatMap(({ record }) => record?.value ?? [])
       .filter((record) => isSticky(record.mode) && counts(record))
       .filter(
-        (record) => !(isVolumeLost(view, record) && canBeRefilled(record, settingsOf(view, record))),
+        (record) =>
+          !(isVolumeLost(view, record) && canBeRefilled(record, settingsOf(view, record))),
       );
     return [...volumes, ...tiesOf(view, task)].map(({ home }) => home?.nodeId ?? '');
   });

@@ -27,9 +27,7 @@ async function checked(...answers: (Init<SentChanges> | string)[]) {
     const answer = answers.shift() ?? 'no answer';
     return Promise.resolve(typeof answer === 'string' ? answer : SentChanges.create(answer));
   };
-  lab.lead((leading) => [
-    sentDirectories(leading, { holders: () => [], preview }),
-  ]);
+  lab.lead((leading) => [sentDirectories(leading, { holders: () => [], preview })]);
   await lab.write((tx) => {
     const description = { engine: { plugins: [{ type: FACTS.mounts, name: 'previews' }] } };
     for (const id of ['a', 'b'])
@@ -39,7 +37,7 @@ async function checked(...answers: (Init<SentChanges> | string)[]) {
     const mode = { case: 'replicated', value: { replicas: 1n } } as const;
     const annotations = { name: 'web', labels: { 'com.skein.defaults': 'compose' } };
     tx.services.create(Service.create({ id: 'web', spec: { annotations, task, mode } }));
-    const slot = { serviceId: 'web', serviceAnnotations: annotations, slot: 1, nodeId: 'a' };
+    const slot = { serviceId: 'web', serviceAnnotations: annotations, slot: 1 };
     tx.tasks.create(Task.create({ id: 't', ...slot, spec: task, desiredState: TaskState.RUNNING }));
     const record = VolumeRecord.create({
       name: 'conf',
@@ -101,6 +99,7 @@ test('[VAPI22] [ANON9] a directory on a node that is down is reset, unless its t
         status: { ...node.status, state: NodeStatusState.DOWN, message: 'heartbeat failure' },
       });
       if (!hasData) return;
+      tx.tasks.update({ ...(tx.tasks.get('t')?.toTask() ?? assert.fail()), nodeId: 'a' });
       const written = { target: '/data', volume: 'f'.repeat(64) };
       recordWritten(tx, tx.tasks.bySlot('web', 1)[0] ?? assert.fail(), written, lab.env);
       noteWritten(tx, 'web', anonymousRecords.all(tx), lab.env.newId);

@@ -18,13 +18,22 @@ import type {
 import type { View } from '../../../cluster/store/view.ts';
 import type { VolumeInventory } from '../../../workloads/volumes/inventory.ts';
 import { volumeOf } from '../../../workloads/volumes/moves/begin.ts';
-import { type BoundSlot, taskGroupOf, slotsOfAll, type Volume } from '../../../workloads/volumes/moves/groups.ts';
+import {
+  type BoundSlot,
+  taskGroupOf,
+  slotsOfAll,
+  type Volume,
+} from '../../../workloads/volumes/moves/groups.ts';
 import { homeNodesOf } from '../../../workloads/volumes/moves/wishes.ts';
 import { reset } from '../../../workloads/volumes/operations.ts';
 import { emptyArchiveFor, showsOnlySentFiles } from '../../../workloads/volumes/only-sent-files.ts';
 import { settingsOf, volumeRecords } from '../../../workloads/volumes/stored.ts';
 import { constraintTest } from '../../../../shared/model/placement/constraints.ts';
-import { awaitedUntilMs, isAvailable, isGivenUp } from '../../../../shared/model/nodes/node-status.ts';
+import {
+  awaitedUntilMs,
+  isAvailable,
+  isGivenUp,
+} from '../../../../shared/model/nodes/node-status.ts';
 import { isSameMachine } from '../../../workloads/volumes/machines.ts';
 import { dataHomesOf } from './left-anonymous.ts';
 
@@ -52,7 +61,8 @@ function mayLeaveHome(
   if (!view.tasks.bySlot(service.id, slot).some(isWanted) || record.staysDuringDrain) return false;
   const homes = dataHomesOf(view, service, slot);
   // The task goes where its other data is, as after a failover.
-  if (homes.length > 0) return !homes.some((id) => isSameMachine(view, record.home?.nodeId ?? '', id));
+  if (homes.length > 0)
+    return !homes.some((id) => isSameMachine(view, record.home?.nodeId ?? '', id));
   const matches = constraintTest(service.spec.task.placement?.constraints ?? []);
   const isOver = homeNodesOf(view, record).every(
     (node) => isDrained(node) || (isGivenUp(node) && nowMs >= awaitedUntilMs(node)),
@@ -113,8 +123,7 @@ export function sentDirectories(
       if (refilledAt !== undefined && nowMs >= millisOf(refilledAt) + REPORTED_MS) {
         yield change(id, { refilledAt: undefined });
       } else if (home === undefined && hasOnlySentFiles) {
-        if (!store.head((view) => isRefillDue(view, volume, nowMs)))
-          return nowMs + LOST_POLL_MS;
+        if (!store.head((view) => isRefillDue(view, volume, nowMs))) return nowMs + LOST_POLL_MS;
         log.warn({ volume: name }, 'filling a lost volume with its sent files again');
         yield (tx) => {
           reset(tx, id, nowMs);

@@ -12,7 +12,10 @@ import { anonymousDataOf } from '../../../workloads/volumes/node-data/stored.ts'
 import type { ProblemsContext } from '../context.ts';
 import type { Found, ProblemSource } from '../source.ts';
 import { hasLostVolumes } from '../../../workloads/volumes/node-data/reports.ts';
-import { anonymousRecords, anonymousRecordsOf } from '../../../workloads/volumes/node-data/anonymous-records.ts';
+import {
+  anonymousRecords,
+  anonymousRecordsOf,
+} from '../../../workloads/volumes/node-data/anonymous-records.ts';
 import { wasWatched, volumeRecordOf } from '../../../workloads/volumes/node-data/kept-volumes.ts';
 import { keepsWrites } from '../../../../shared/model/data/sent-masks.ts';
 import { isAlive, isDrained } from '../../../../shared/model/states.ts';

@@ -68,7 +68,8 @@ const namesVolume = (service: Service | undefined, name: string): boolean =>
 /** Whether the task's other data may fail over without this volume: it is anonymous, and no user has set anything for it or mounted it by name (ANON23). */
 export const mayStayBehind = (view: View, record: VolumeRecord): boolean =>
   ANONYMOUS.test(record.name) &&
-  (declaredSettingsOf(view, record) ?? policyModeOf(view, record.name, record.source)) === undefined &&
+  (declaredSettingsOf(view, record) ?? policyModeOf(view, record.name, record.source)) ===
+    undefined &&
   !record.users.some(({ service }) => namesVolume(view.services.byName(service), record.name)) &&
   record.users.some(({ service, slot }) =>
     anonymousRecordsOf(view, { serviceId: view.services.byName(service)?.id ?? '', slot }).some(

@@ -183,8 +183,8 @@ test('[VAPI26] [VAPI9] an older leader is not asked again; without a leader, mar
 });
 
 for (const [version, labels, expected] of [
-  ['28.5.2', { 'com.docker.volume.anonymous': '' }, /^$/],
-  ['23.0.0', {}, /^$/],
+  ['28.5.2', { 'com.docker.volume.anonymous': '' }, /^(?!.*prune)/],
+  ['23.0.0', {}, /^(?!.*prune)/],
   ['20.10.24+dfsg1', {}, /^(?!.*volume move).*docker volume prune.*upgrade Docker/],
 ] as const) {
   test(`[ANON28] the warning about a prune follows from what a node with Docker ${version} reports`, async (t) => {
@@ -204,7 +204,7 @@ for (const [version, labels, expected] of [
     await until('the volume is reported', 30_000, async () =>
       (await channel.service('Volumes').ListNamedVolumes({})).volumes.some(({ size }) => size),
     );
-    const actions = [{ service: 'shop_db', verb: 'stop' }];
+    const actions = [{ service: 'shop_db', verb: 'remove' }];
     const { consequences } = await channel.service('Consequences').ListConsequences({ actions });
     assert.match(consequences.map(({ text }) => text).join(), expected);
     session.abort();
