@@ -15,10 +15,6 @@ import type { Write, Writes } from './writes.ts';
 const PROBLEM_MS = 60_000;
 /** Only these kinds may be left on a lost node without a command, and these problems must then say so. */
 const LOSSES: Partial<Record<Kind, { readonly harm: Harm; readonly code: string }>> = {
-  "an image's VOLUME": {
-    harm: 'a task starts on another node without its anonymous volume',
-    code: 'data-left-behind',
-  },
   'a sent directory': {
     harm: 'a task starts on another node without what a container wrote to a sent directory',
     code: 'volume-diverged',

@@ -24,6 +24,7 @@ const EXPECTED = [
   'stack rm --volumes',
   'a volume appears before the answer',
   'a node is lost',
+  'a long outage',
   'an election',
   'an election during a step',
   'a power loss during a step',

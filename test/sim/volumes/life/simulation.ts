@@ -2,6 +2,7 @@
 import { CommandError } from '../../../../src/main/cli/command-error.ts';
 import { StoreError } from '../../../../src/main/cluster/store/transaction.ts';
 import { ClientError } from '../../../../src/shared/client/errors.ts';
+import { ANONYMOUS } from '../../../../src/shared/model/data/node-data.ts';
 import { RpcError } from '../../../../src/shared/rpc/errors.ts';
 import { NodeSpecAvailability } from '../../../../src/shared/wire/gen/specs.ts';
 import { type NamedVolume, NamedVolumeStatus } from '../../../../src/shared/wire/gen/volumes.ts';
@@ -11,6 +12,7 @@ import type { RunResult } from '../../leader/simulation.ts';
 import type { Listen } from '../../trace.ts';
 import { EPOCH_MS, errorOf, World } from '../../world.ts';
 import { specOf } from '../cluster.ts';
+import { mountsOf } from '../engine.ts';
 import type { Host } from './host.ts';
 import { Life } from './life.ts';
 import { STACK } from './project.ts';
@@ -19,6 +21,7 @@ const STEPS = 22;
 const PAUSES_MS = [0, 500, 3000, 10_000, 25_000] as const;
 /** Until the leader has marked a silent node as down. */
 const DOWN_MS = 25_000;
+const LONG_OUTAGE_MS = 180_000;
 const HOUR_MS = 3_600_000;
 /** Less than the seven days for which the source of a move is kept. */
 const CLOCK_ERRORS_MS = [8 * HOUR_MS, HOUR_MS, 120_000, -120_000, -8 * HOUR_MS] as const;
@@ -88,8 +91,25 @@ class Run {
     await world.pass(30_000);
     for (const { id } of this.#living) await cluster.setNode(id, { availability: ACTIVE });
     await this.#take('a deploy');
+    await this.#longOutage();
     do await world.pass(30_000);
     while (this.#life.invariants.awaitsProblem);
+  }
+
+  /** The host with an image's volume stays down for minutes, and nobody does anything. */
+  async #longOutage(): Promise<void> {
+    const { world, count } = this.#life;
+    const host = this.#living.find(({ engine }) =>
+      engine.running.some(({ task }) =>
+        mountsOf(task).some(({ source }) => ANONYMOUS.test(source)),
+      ),
+    );
+    if (host === undefined) return;
+    world.note(`${host.id} is down for long`);
+    count('a long outage');
+    host.runner.kill(true);
+    await world.pass(LONG_OUTAGE_MS);
+    this.#revive(host);
   }
 
   get #living(): Host[] {
