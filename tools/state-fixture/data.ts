@@ -39,8 +39,9 @@ x-task: &task
   deploy: { placement: { constraints: ['node.hostname!=b'] } }
 services:
   web: { <<: *task, command: [sleep, '9999'], volumes: ['./conf:/conf'] }
-  left: { <<: *task, volumes: [/anonymous] }
-  adopted: { <<: *task, volumes: [/anonymous] }
+  left: { <<: *task, volumes: [/anonymous, 'first:/named'] }
+  adopted: { <<: *task, volumes: [/anonymous, 'second:/named'] }
+volumes: { first: {}, second: {} }
 `;
 
 const EARLY_STACK = `
@@ -138,23 +139,27 @@ export async function addImageVolume(a: StoredHost): Promise<void> {
   await a.sh('skein service stop declared_db');
 }
 
-/** Gives `c` a directory with only sent files, and two anonymous volumes. Resolves with the name of the one to adopt. */
+/** Gives `c` a directory with only sent files, and two anonymous volumes beside named ones. Resolves with the name of the one to adopt. */
 export async function addDataToLose(a: StoredHost): Promise<string> {
   writeProject('lost', { 'compose.yaml': LOST_STACK, 'conf/site': 'unchanged\n' });
   await a.until(`skein node ls | grep ' c .*ready'`);
   await a.sh('skein node update --availability pause a');
   await a.deploySent('lost');
   await a.sh('skein node update --availability active a');
-  const stored = await untilStored(a, 'three volumes on c', ({ resources }) => {
+  const stored = await untilStored(a, 'five volumes on c', ({ resources }) => {
     const records = volumeRecords.among(resources).filter(({ home }) => home?.hostname === 'c');
-    return records.length === 3 && records.some(({ hasOnlySentFiles }) => hasOnlySentFiles);
+    return records.length === 5 && records.some(({ hasOnlySentFiles }) => hasOnlySentFiles);
   });
-  const records = volumeRecords.among(stored.resources);
+  const records = volumeRecords
+    .among(stored.resources)
+    .filter(({ name }) => name !== 'lost_second');
   return records.find(({ users }) => users[0]?.service === 'lost_adopted')?.name ?? assert.fail();
 }
 
-/** Once `c` is removed, its services start on `a`. One of them then adopts a volume that was created there by hand. */
+/** Once `c` is removed and its named volumes are reset, its services start on `a`. One of them then adopts a volume that was created there by hand. */
 export async function recoverLostData(a: StoredHost, volume: string): Promise<void> {
+  for (const name of ['lost_first', 'lost_second'])
+    await a.until(`skein volume reset --yes ${name}`);
   for (const service of ['lost_web', 'lost_left', 'lost_adopted'])
     await a.until(`skein exec ${service} -- true`);
   await a.engine.docker('volume', 'create', volume);
