@@ -36,7 +36,7 @@
  * - Volumes that are already on different nodes are never moved to form such a group. `doctor
  *   --production` prints the moves.
  *
- * A failover does not wait for an anonymous volume that has no copies (`failoverGroupOf`).
+ * A failover does not wait for an anonymous volume without settings (`failoverGroupOf`).
  *
  * A *capture group* is what a backup reads in one pause of the containers: at least the volumes of
  * one task, if their backup settings agree (../backups/core/groups.ts).
