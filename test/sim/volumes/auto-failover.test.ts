@@ -31,7 +31,6 @@ import { needing } from '../stop-order.ts';
 import { believeMounts } from '../../../src/main/workloads/volumes/node-data/reports.ts';
 import { anonymousRecords } from '../../../src/main/workloads/volumes/node-data/anonymous-records.ts';
 import { ReportMountsRequest } from '../../../src/shared/wire/gen/mounts.ts';
-import { mountsOf } from './engine.ts';
 import { type Options, specOf } from './cluster.ts';
 import type { JobRunner } from './job-runner.ts';
 import { MovingCluster } from './moving-cluster.ts';
@@ -786,7 +785,7 @@ async function withAnonymousVolume() {
   /** What the next task of `db` has at that path. */
   const found: string[] = [];
   cluster.onStart = (engine, { task }) => {
-    const mount = mountsOf(task).find(({ target }) => target === '/queue');
+    const mount = mountsOf(task.spec).find(({ target }) => target === '/queue');
     found.push(engine.volumes.get(mount?.source ?? '') ?? 'nothing');
   };
   const isListed = () =>
