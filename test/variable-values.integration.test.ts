@@ -55,7 +55,7 @@ services:
     healthcheck: { test: "check \${VALUE}" }
     labels: { own: "\${VALUE}", traefik.http.middlewares.a.basicauth.users: "\${VALUE}" }
     logging: { driver: splunk, options: { splunk-token: "\${VALUE}" } }
-    post_start: [{ command: "login \${VALUE}" }]
+    annotations: { login: "\${VALUE}" }
     networks: { default: { driver_opts: { key: "\${VALUE}" } } }
     secrets: [key]
     configs: [settings]

@@ -47,8 +47,13 @@ test("the manual's Compose and cluster files are read without errors or warnings
 /** A key's status and notes in docs/reference/compose.md. */
 function cellsOf(support: KeySupport): readonly string[] {
   if (support.kind === 'needless') return ['Ignored', `No warning. ${support.why}`];
-  if (support.kind === 'lost') {
-    return ['Ignored', support.instead.replace(/^./, (first) => first.toUpperCase())];
+  if (support.kind === 'lost' || support.kind === 'refused') {
+    const instead = support.instead.replace(/^./, (first) => first.toUpperCase());
+    if (support.kind === 'lost') return ['Ignored', instead];
+    return [
+      'Refused',
+      instead + (support.except ? `. \`${support.except.join()}\` is accepted` : ''),
+    ];
   }
   return [support.differs ? 'Differs' : 'Supported', support.note ?? ''];
 }

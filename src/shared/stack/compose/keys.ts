@@ -20,7 +20,9 @@ export type KeySupport =
   /** It is ignored without a warning, because a cluster does not need it. */
   | { readonly kind: 'needless'; readonly why: string }
   /** It is ignored with a warning, which ends with `instead`. */
-  | { readonly kind: 'lost'; readonly instead: string };
+  | { readonly kind: 'lost'; readonly instead: string }
+  /** Ignoring it would give a wrong result, so it is an error, which ends with `instead`. */
+  | { readonly kind: 'refused'; readonly instead: string; readonly except?: readonly string[] };
 
 const same = (key: string, documented: Documented = {}): KeySupport => ({
   kind: 'same',
@@ -93,8 +95,6 @@ const LOST: Readonly<Record<string, string>> = {
   mac_address: 'each task gets its own address',
   models: 'run the model as a service',
   oom_kill_disable: USE_RESOURCES,
-  post_start: "run it from the container's command",
-  pre_stop: 'handle the stop signal in the container',
   provider: 'run it as a service',
   pull_refresh_after: 'each deploy checks whether the tag has moved',
   runtime:
@@ -102,12 +102,18 @@ const LOST: Readonly<Record<string, string>> = {
   storage_opt: USE_DAEMON,
   use_api_socket: 'mount the Docker socket under volumes',
   uts: 'use hostname',
-  volume_driver: 'set the driver of each volume under the top-level volumes key',
 };
 
 export const SERVICE_KEYS: Readonly<Record<string, KeySupport>> = {
   ...Object.fromEntries(SHARED.map((key) => [key, same(key)])),
   ...Object.fromEntries(Object.entries(LOST).map(([key, instead]) => [key, lost(instead)])),
+  post_start: { kind: 'refused', instead: "run its commands from the container's command" },
+  pre_stop: { kind: 'refused', instead: 'handle the stop signal in the container' },
+  volume_driver: {
+    kind: 'refused',
+    instead: 'set the driver of each volume under the top-level volumes key',
+    except: ['local'],
+  },
   build: rule(
     differs(
       'A service that also has `image` is built if no registry has it. See [build images](../deploy/images.md#build-images)',

@@ -176,7 +176,13 @@ class Lowering {
       const path = `${above}${key}`;
       const support = Object.hasOwn(SERVICE_KEYS, path) ? SERVICE_KEYS[path] : undefined;
       if (support?.kind === 'same') parts.set(support.key, entry);
-      else if (support?.kind === 'lost') {
+      else if (support?.kind === 'refused') {
+        if (isBlank(entry.value) || support.except?.includes(wordOf(entry.value) ?? '')) continue;
+        this.#diagnostics.wrong(
+          entry.place,
+          `cannot apply "${path}": it is not supported; remove it, and ${support.instead}`,
+        );
+      } else if (support?.kind === 'lost') {
         if (isBlank(entry.value)) continue;
         if (path === 'runtime' && !PLAIN_RUNTIME.test(wordOf(entry.value) ?? ''))
           this.#diagnostics.unenforced(entry.place, path, `remove it, ${support.instead}`);

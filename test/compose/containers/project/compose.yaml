@@ -12,7 +12,6 @@ services:
     networks: { default: {}, back: { aliases: [shop] } }
     secrets: [key]
     depends_on: { migrate: { condition: service_completed_successfully } }
-    post_start: [{ command: 'false' }]
   migrate:
     image: shop:1
     entrypoint: ''
