@@ -187,6 +187,13 @@ test('routes that loop, or that lose their tokens, are named', () =>
         { host: 'a.test', redirect: 'b.test' },
         { host: 'b.test', redirect: 'a.test' },
         { host: 'c.test', redirect: 'a.test' },
+        { host: '*.loop.test', redirect: 'www.loop.test' },
+        { host: '*.fine.test', redirect: 'www.fine.test' },
+        'www.fine.test:81',
+        { host: 'x.test', redirect: 'https://y.test' },
+        { host: 'y.test', redirect: 'https://x.test/new' },
+        { host: 'z.test', redirect: 'https://z.test/app' },
+        'z.test/app:81',
         { host: 'ui.test', port: 80, auth },
         'api.test:80',
         'other.test:81',
@@ -197,5 +204,7 @@ test('routes that loop, or that lose their tokens, are named', () =>
         note: "route api.test removes its clients' Authorization header, because another route to port 80 has it in auth.headers",
       },
       'routes a.test and b.test redirect to each other',
+      'route *.loop.test redirects to itself, because it also matches its target; give the target a route of its own',
+      'routes x.test and y.test redirect to each other',
     ]);
   }));
