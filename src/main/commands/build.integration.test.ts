@@ -478,6 +478,20 @@ test('images are built after those that they need', async (t) => {
   );
 });
 
+test("[REG13] --pull moves the engine's own tag of a base image", async (t) => {
+  const { docker, run, write } = await setUp(t);
+  const image = { Id: 'a', Os: 'linux', Architecture: 'arm64' };
+  docker.write('listed', 'node:22\nmine:latest\nother:1\n<none>:<none>\n');
+  docker.write('tag-node_22', JSON.stringify({ ...image, RepoDigests: ['node@sha256:a'] }));
+  docker.write('tag-mine_latest', JSON.stringify(image));
+  const dockerfile_inline = 'FROM mine\nFROM absent\nFROM node:22';
+  const file = write(JSON.stringify({ services: { web: { build: { dockerfile_inline } } } }));
+  await run('build', '-c', file);
+  assert.deepEqual(docker.takeCalls(/^pull/), []);
+  await run('build', '-c', file, '--pull');
+  assert.deepEqual(docker.takeCalls(/^pull/), ['pull --platform=linux/arm64 -- node:22']);
+});
+
 test('a base image for two platforms is built on an engine that drops untagged images', async (t) => {
   const { docker, store, deploy } = await setUp(t, ['x86_64', 'aarch64']);
   await docker.prepare([SECOND], 'arm64');

@@ -94,6 +94,7 @@ export class BuildCommand extends ClientCommand {
     const origins = new Origins(terminal);
     const wanted = selected(builds, argv.map(String));
     await builder.requireNoKeys(wanted);
+    if (flags.pull) await builder.pullBases(wanted);
     for (const build of wanted) {
       const lists = [flags.platform, build.platforms, [build.platform ?? []].flat()];
       const platforms = (lists.find((list) => list.length > 0) ?? []).map(parsePlatform);

@@ -8,7 +8,7 @@ import { parseImageReference } from '../../../shared/model/images/image-referenc
 import { canonicalImage } from '../../../shared/spec/image-names.ts';
 import type { Build, Recipe } from '../../../shared/stack/build.ts';
 import { CommandError } from '../command-error.ts';
-import { basesOf, pairOf } from './base-images.ts';
+import { basesOf, dockerfileOf, imagesRead, pairOf } from './base-images.ts';
 import { contextWarning } from './context-warning.ts';
 import { copiedKeys } from './copied-keys.ts';
 import {
@@ -108,16 +108,41 @@ export class Builder {
 
   /** Comes before the first build. @throws CommandError if one of these images, or of their bases, would contain a key file */
   async requireNoKeys(builds: readonly Build[], isDryRun = false): Promise<void> {
-    const all = new Set(builds);
     const usesBuildKit = async (): Promise<boolean> =>
       isDryRun || explained('build images', () => this.#isBuildx());
     const lines: string[] = [];
-    for (const build of all) {
-      const bases = basesOf(build, this.#builds);
-      for (const base of bases) all.add(base);
-      lines.push(...(await copiedKeys(build, bases, usesBuildKit)));
-    }
+    for (const build of this.#withBases(builds))
+      lines.push(...(await copiedKeys(build, basesOf(build, this.#builds), usesBuildKit)));
     if (lines.length > 0) throw new CommandError(lines);
+  }
+
+  /**
+   * Updates the engine's own copies of the images that these builds read. BuildKit's `--pull` leaves them as they
+   * are, so the next build would return to the old base (REG13).
+   */
+  async pullBases(builds: readonly Build[]): Promise<void> {
+    const { docker } = this;
+    const read = new Set(
+      [...this.#withBases(builds)]
+        .flatMap(({ recipe }) => imagesRead(dockerfileOf(recipe), recipe))
+        .map((image) => canonicalImage(image)),
+    ).difference(new Set(this.#builds.map(({ image }) => canonicalImage(image))));
+    if (read.size === 0) return;
+    await explained('pull the base images', async () => {
+      const listed = await docker.output(['images', '--format={{.Repository}}:{{.Tag}}']);
+      for (const name of new Set(listed.split('\n'))) {
+        const local = read.has(canonicalImage(name)) ? await docker.inspect(name) : undefined;
+        // An image without a digest came from no registry.
+        if (local === undefined || local.repoDigests.length === 0) continue;
+        await docker.show(['pull', `--platform=${platformText(local.platform)}`, '--', name]);
+      }
+    });
+  }
+
+  #withBases(builds: readonly Build[]): ReadonlySet<Build> {
+    const all = new Set(builds);
+    for (const build of all) for (const base of basesOf(build, this.#builds)) all.add(base);
+    return all;
   }
 
   /** The legacy builder has no such flag, and always builds in the engine. */
