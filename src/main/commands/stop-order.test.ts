@@ -116,6 +116,15 @@ test('[MNG140] pruning removes a service after its pruned dependents have ended'
   assert.deepEqual(left(), ['other']);
 });
 
+test('[MNG186] at its timeout, a deploy prunes the remaining services at once', async () => {
+  await deploy(['web']);
+  const terminal = new FakeTerminal({ input: `services: { ${OTHER} }` });
+  const flags = ['--detach', '--prune', '--yes', '--timeout=100ms', '--resolve-image=never'];
+  await run('stack:deploy', [...flags, '-c', '-', STACK], terminal);
+  assert.deepEqual(left(), ['other']);
+  assert.doesNotMatch(terminal.stderr, /Waiting for tasks/);
+});
+
 test('[MNG142] a repeated removal still waits for a removed dependent, also across a leader change', async () => {
   await deploy(['web']);
   await withCluster(socket.path, async (cluster) => {

@@ -17,6 +17,8 @@ export type StopOptions = {
   readonly signal?: AbortSignal | undefined;
   /** Called after each wait. It throws if the caller has lost its lock. */
   readonly confirm?: (() => Promise<void>) | undefined;
+  /** After this time the remaining services are stopped at once. */
+  readonly deadlineMs?: number;
 };
 
 export type OrderedStop = StopOptions & {
@@ -26,8 +28,6 @@ export type OrderedStop = StopOptions & {
   readonly stack?: string | undefined;
   /** Also waits for the tasks that no service waits for. */
   readonly awaitsAll?: boolean;
-  /** After this time the remaining services are stopped at once. */
-  readonly deadlineMs?: number;
 };
 
 /** The tasks that are not known to have ended, each as `NAME on node HOST`. */

@@ -53,8 +53,15 @@ class Parts {
     this.#options = options;
   }
 
-  /** @param names the services to store; by default all that are left */
-  async store(names?: ReadonlySet<string>): Promise<Applied> {
+  /**
+   * @param timeoutMs 0 for no limit
+   * @param names the services to store; by default all that are left
+   */
+  async store(timeoutMs: number, names?: ReadonlySet<string>): Promise<Applied> {
+    const options = {
+      ...this.#lock,
+      deadlineMs: this.#cluster.clock.nowMs() + (timeoutMs || Infinity),
+    };
     const jobs = (this.#options.plan.jobs ?? []).filter((name) => names?.has(name) ?? true);
     let sent: Plan | undefined;
     const attempt = async (): Promise<Applied> => {
@@ -67,7 +74,7 @@ class Parts {
       }
       sent = plan;
       const left = withoutStepsOf(plan, this.#begun.union(new Set(this.#options.retired)));
-      return apply(this.#cluster, names === undefined ? left : partOf(left, names), this.#lock);
+      return apply(this.#cluster, names === undefined ? left : partOf(left, names), options);
     };
     const applied = await resuming(this.#cluster, attempt, this.#lock);
     for (const name of jobs) this.#begun.add(name);
@@ -107,7 +114,7 @@ export async function applyPhases(
     // Storing a job would stop the attempt that an earlier deploy has left running.
     const replaced = plan.services.filter(({ name }) => jobs.includes(name) && changed.has(name));
     await awaitAttempts(cluster, lock, replaced, leftMs());
-    const applied = await parts.store(new Set(names));
+    const applied = await parts.store(leftMs(), new Set(names));
     const services = planned(applied).filter(({ name }) => awaits.includes(name));
     try {
       await awaitPhase?.({ jobs, services, timeoutMs: leftMs(), onTimeLeft });
@@ -119,7 +126,7 @@ export async function applyPhases(
       throw new ClientError('interrupted', text, { cause });
     }
   }
-  const applied = await parts.store();
+  const applied = await parts.store(leftMs());
   const busy = applied.changes.filter(
     ({ action, kind }) => action === 'kept' && kind === 'network',
   );

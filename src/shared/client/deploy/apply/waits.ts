@@ -47,8 +47,12 @@ export async function tasksHaveToEnd(
 }
 
 /** Resolves when this removed service has no running task, except on nodes that are down. */
-export async function tasksHaveToStop(cluster: Cluster, { id, spec }: Service): Promise<void> {
-  const { control } = cluster;
+export async function tasksHaveToStop(
+  cluster: Cluster,
+  { id, spec }: Service,
+  deadlineMs = Infinity,
+): Promise<void> {
+  const { control, clock } = cluster;
   const serviceIds = [id];
   const haveStopped = async (): Promise<boolean> => {
     const { tasks } = await control.ListTasks({ filters: { serviceIds } });
@@ -59,7 +63,8 @@ export async function tasksHaveToStop(cluster: Cluster, { id, spec }: Service): 
     return nodes.every((node) => !busy.has(node.id) || node.status.state === NodeStatusState.DOWN);
   };
   // A task first finishes its requests, and then has its grace period.
-  const timeoutMs = 3 * TIMEOUT_MS + 1000 * (containerOf(spec).stopGracePeriod?.seconds ?? 0);
+  const stopMs = 3 * TIMEOUT_MS + 1000 * (containerOf(spec).stopGracePeriod?.seconds ?? 0);
+  const timeoutMs = Math.min(stopMs, deadlineMs - clock.nowMs());
   if (await until(cluster, { kinds: ['task'], serviceIds }, haveStopped, timeoutMs)) return;
   throw new ClientError(
     'failed',
