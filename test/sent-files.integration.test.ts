@@ -61,22 +61,25 @@ test('[REM25] a file that leaves Git to be ignored stays, and a tracked one besi
   assert.deepEqual(volume.files(), { users: '1', readme: '2', row: 'real' });
 });
 
-test('[REM26] a changed build that a cache holds back gets a warning, and changed data does not', async (t) => {
+test('[REM26] a changed build that a cache holds back is dangerous, and changed data is not', async (t) => {
   const { laptop, volume } = await openSentLab(t);
   laptop.write({ '../.gitignore': 'data\nbuild\n', 'data/orders': '1', 'build/page': '1' });
   laptop.commit();
   await laptop.deploy();
   volume.write({ 'data/orders': 'real', 'build/cache/a': '1' });
   laptop.write({ 'data/orders': 'test', source: '1' });
-  assert.doesNotMatch((await laptop.deploy()).text, /Warning/);
+  const harmless = await laptop.deploy();
+  assert.doesNotMatch(harmless.text, /Warning/);
+  assert.deepEqual(harmless.dangers, []);
   laptop.write({ 'build/page': '2' });
   assert.match(
-    (await laptop.deploy()).text,
-    /Warning: .* your changes to \.\/app\/build\/page, because/,
+    (await laptop.deploy()).dangers.join(),
+    /your changes to \.\/app\/build\/page, because/,
   );
+  assert.equal(volume.files()['build/page'], '1');
   const volumes = '["./app:/app", "./app/build:/app/build:ro"]';
   laptop.write({ '../compose.yaml': `services: { web: { image: a, volumes: ${volumes} } }` });
-  assert.doesNotMatch((await laptop.deploy()).text, /your changes/);
+  assert.doesNotMatch((await laptop.deploy()).dangers.join(), /your changes/);
 });
 
 test("[REM20] a rollback to a clone's release restores the ignored files that ran with it", async (t) => {

@@ -95,8 +95,9 @@ const deployFile = (a: StoredHost, stack: string, file: object): Promise<string>
 
 export async function addBuiltImage(a: StoredHost): Promise<void> {
   await a.sh(`tar -cf - staff | docker -H unix://${a.engine.socketPath} import - built-web`);
-  const web = { build: '.', deploy: { replicas: 0 } };
-  await deployFile(a, 'built', { services: { web } });
+  const web = { build: { context: '.', args: ['API=staging'] }, deploy: { replicas: 0 } };
+  const block = { expendable: true, backup: { to: 'vault', skip: ['/var/log'] } };
+  await deployFile(a, 'built', { 'x-skein': block, services: { web } });
   await expectStored(a, 'a built image');
 }
 

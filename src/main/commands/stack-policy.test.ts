@@ -2,12 +2,14 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import {
+  StackCoverage,
   VolumeMode,
   VolumeRecord,
   VolumeRecordState,
 } from '../../shared/wire/gen/volume_records.ts';
 import { SetVolumeSettingsRequest } from '../../shared/wire/gen/volumes.ts';
 import { FakeTerminal } from '../cli/testing/control-socket.ts';
+import { protectionProblems } from '../status/problems/data/protections.ts';
 import { changesBackups, endsInheritedBackups } from '../workloads/volumes/stack-policies.ts';
 import {
   settingsOf,
@@ -65,6 +67,19 @@ const endsBackups = (mode: VolumeMode): boolean =>
   socket.store.view((view) =>
     endsInheritedBackups(view, { name: 'mode_data', mode, dryRun: false }),
   );
+
+const gaps = () =>
+  socket.store
+    .view((view) => protectionProblems(view, 0))
+    .flatMap(({ code, name, reason }) => (name === 'gap_db' ? `${code}: ${reason}` : []))
+    .join();
+
+const withPaths = (skip: readonly string[] | undefined, ...paths: string[]) =>
+  deploy('gap', {
+    'x-skein': skip ? { backup: { ...BLOCK.backup, skip } } : {},
+    services: { db: { ...DB, volumes: ['data:/data', '/srv/ro:/ro:ro', ...paths] } },
+    volumes: { data: { 'x-skein': skip ? { backup: { pause: false } } : {} } },
+  });
 
 describe("a stack's backups and copies", () => {
   useCluster();
@@ -181,7 +196,7 @@ describe("a stack's backups and copies", () => {
   test('[VAPI42] the plan names the data that they miss', async () => {
     const volumes = ['/srv/up:/up', '/srv/ro:/ro:ro', 'share:/share', 'cache:/cache'];
     const output = await deploy('miss', {
-      'x-skein': BLOCK,
+      'x-skein': { copies: BLOCK.copies },
       services: { db: { ...DB, volumes } },
       volumes: {
         share: { driver: 'ceph' },
@@ -194,5 +209,25 @@ describe("a stack's backups and copies", () => {
       'volume miss_share',
     ]);
     assert.doesNotMatch(output, /gets no/);
+  });
+
+  test('[VAPI85] a new writable host path is refused unless it is skipped, and an old one is a problem', async () => {
+    const [pg, logs] = ['/srv/pg:/pg', '/var/log/db:/logs'];
+    await withPaths(undefined, pg);
+    await assert.rejects(
+      withPaths([], pg),
+      /gap_db can write to \/srv\/pg .*"skip: \[\/srv\/pg\]"/,
+    );
+    await assert.rejects(withPaths(['./pg'], pg), /absolute paths/);
+    assert.doesNotMatch(await withPaths(['/srv/'], pg), /do not include/);
+    assert.equal(gaps(), '');
+    // As version 0.7 has stored it.
+    await socket.store.update((tx) => {
+      for (const { id, value } of volumePolicies.find(tx, 'stack:gap'))
+        volumePolicies.update(tx, id, { ...value, coverage: StackCoverage.create() });
+    });
+    assert.match(gaps(), /^backup-partial: .* not include \/srv\/pg on its node/);
+    await withPaths([], pg, '/var/run/app.sock:/app.sock');
+    await assert.rejects(withPaths([], pg, logs), /can write to \/var\/log\/db on/);
   });
 });

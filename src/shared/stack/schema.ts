@@ -334,7 +334,7 @@ export type VolumeShape = Output<typeof VOLUME>;
 
 /** The keys of a Compose file's top-level `x-skein` that concern the stack's data. */
 export const STACK_DATA = keys({
-  backup: keys(commonBackupKeys, ['to']),
+  backup: keys({ ...commonBackupKeys, skip: texts }, ['to']),
   copies,
   max_pause: text(),
   expendable: flag,

@@ -160,14 +160,15 @@ export class FileRun {
       terminal,
     );
     for (const { text } of desired.imageDangers) terminal.err(`Warning: ${text}\n`);
-    const plan = await planDeploy(cluster, desired);
+    const plan = await planDeploy(cluster, desired, { mayOmitPaths: true });
     requireAccepted(plan);
     const steps = plan.steps.filter((step) => step.op === 'create' && step.kind !== 'service');
     await makeRoom(cluster, plan);
     await apply(cluster, { refusals: [], changes: [], services: [], steps });
     this.#describe(plan);
     // The second plan has the IDs of the new objects.
-    const resolved = steps.length === 0 ? plan : await planDeploy(cluster, desired);
+    const resolved =
+      steps.length === 0 ? plan : await planDeploy(cluster, desired, { mayOmitPaths: true });
     requireAccepted(resolved);
     return { spec: plannedSpec(resolved, name) };
   }

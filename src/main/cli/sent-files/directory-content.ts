@@ -1,5 +1,5 @@
 /** Decides which files of a directory go into its volume: the source always, and an ignored path until it is production's (REM17). */
-import type { Finding } from '../../../shared/client/consequences/facts.ts';
+import { type Finding, warning } from '../../../shared/client/consequences/facts.ts';
 import {
   leftoverDetails,
   pathsIn,
@@ -113,16 +113,17 @@ function* omissionsOf(tree: LocalTree, held: ReadonlySet<string>): Iterable<stri
     yield `skip ${listed(tree, paths)}: it ${why}; to take it along, load a dump with "skein exec"`;
 }
 
-/** A file that changes only on this machine is no data of production, so the services may run an old build. */
-function staleWarnings(tree: LocalTree, changes: readonly SentChanges[]): readonly string[] {
+/** A file that changes only on this machine is no data of production, so the services would run an old build (REM26). */
+function staleDangers(tree: LocalTree, changes: readonly SentChanges[]): readonly Finding[] {
   const stale = [...new Map(changes.flatMap(({ intact }) => Object.entries(intact)))]
     .filter(([path, digest]) => tree.differsAt(path, digest))
     .map(([path]) => tree.shown(path));
   if (stale.length === 0) return [];
-  return [
+  const text =
     `the services do not get your changes to ${pathsText(stale)}, because containers have written to that ignored directory. ` +
-      'If it is a build, mount it by itself with ":ro", and a volume at the path in it that they write to',
-  ];
+    'If it is a build, mount it by itself with ":ro", and a volume at the path in it that they write to. ' +
+    'If it is data, move your copy out of the project';
+  return [warning('held-back', tree.source.uses[0]?.service ?? '', '', text)];
 }
 
 function heldWarnings(tree: LocalTree, paths: readonly string[]): readonly string[] {
@@ -186,7 +187,8 @@ async function planContent(
   const held = new Set([...pathsIn(found?.changes ?? [], 'heldBack'), ...heldNew]);
   const warnings = addIgnored(tree, held, found?.failures[0], mayWait);
   const { entries } = tree;
-  warnings.push(...staleWarnings(tree, found?.changes ?? []), ...heldWarnings(tree, heldNew));
+  warnings.push(...heldWarnings(tree, heldNew));
+  const stale = staleDangers(tree, found?.changes ?? []);
   const isKey = (path: string): boolean => source.withheld?.has(path) === true;
   const deletedOnNodes = pathsIn(found?.changes ?? [], 'deleted');
   const spared = await sparedPaths(tree, git, deployed, deletedOnNodes);
@@ -208,7 +210,8 @@ async function planContent(
       ? ['its empty directories are sent with its first file']
       : []),
   ];
-  if (archive === undefined || preview === undefined) return { omissions, warnings };
+  if (archive === undefined || preview === undefined)
+    return { omissions, warnings, dangers: stale };
   warnings.push(...rotationWarnings(source, stored, pathsIn(preview.changes, 'deleted')));
   const sent = new Set(entries.flatMap(({ ignoredAs }) => ignoredAs ?? [])).difference(held);
   const leftovers = [...pathsIn(preview.changes, 'leftovers'), ...spared].filter((path) =>
@@ -229,10 +232,10 @@ async function planContent(
   const { name, uses } = source;
   const directory = { name, service: uses[0]?.service ?? '', volume: stored.volumeOf(source) };
   const changes = preview.changes.map((each) => withoutKeys(each, isKey));
-  const dangers = [
-    ...sentFileDangers({ ...directory, lacksGit: git === undefined }, { ...preview, changes }),
-    ...(git ? await incompleteCheckout(source, git, pathsIn(changes, 'deleted')) : []),
-  ];
+  const dangers = stale.concat(
+    sentFileDangers({ ...directory, lacksGit: git === undefined }, { ...preview, changes }),
+    git ? await incompleteCheckout(source, git, pathsIn(changes, 'deleted')) : [],
+  );
   return { archive, details, omissions, warnings, dangers };
 }
 

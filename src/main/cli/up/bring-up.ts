@@ -60,7 +60,7 @@ export async function bringUp(
     registries: clients.registries,
     warn,
   });
-  const plan = await planDeploy(clients, desired, { prune: true });
+  const plan = await planDeploy(clients, desired, { prune: true, mayOmitPaths: true });
   requireAccepted(plan);
   const warnings = deployWarnings(clients, desired);
   // A file that declares workers was written for a cluster, not for Compose (MNG156).

@@ -23,6 +23,7 @@ import {
   rememberFailedDeploy,
   reportFailedDeploy,
 } from '../../cli/deploy/failed-deploy.ts';
+import { argumentDangers, recordedArguments } from '../../cli/deploy/build-arguments.ts';
 import { withInterruptibleLock } from '../../cli/deploy/interruptible-lock.ts';
 import { planOf } from '../../cli/present/plan.ts';
 import { releaseText } from '../../cli/present/releases.ts';
@@ -117,9 +118,11 @@ export class StackDeployCommand extends ClientCommand {
       signal?.throwIfAborted();
       const source = await this.#source(cluster, flags['images-from'], git);
       const files = await limitedTo(cluster, { ...written, services }, flags.service ?? []);
+      const { builds = [] } = files;
+      const imageDangers = source ? await argumentDangers(cluster, builds, source) : [];
       const planned = await planStack(
         cluster,
-        source ? withImagesOf(files, source) : files,
+        source ? { ...withImagesOf(files, source), imageDangers } : files,
         { ...planFlags, ...(signal && { signal }) },
         terminal,
       );
@@ -130,7 +133,8 @@ export class StackDeployCommand extends ClientCommand {
       const ofFiles = isFresh || hasBuilds !== true ? git : undefined;
       const { commit = '', dirty = false } =
         source ?? runningCommit(planned.desired, isFresh) ?? ofFiles ?? {};
-      return { ...planned, replan, commit, dirty };
+      const buildArguments = recordedArguments(builds, planned.desired.services);
+      return { ...planned, replan, commit, dirty, buildArguments };
     };
     await withCluster(selection.socket, async (cluster) => {
       if (flags['dry-run']) {

@@ -5,6 +5,7 @@ import { mkdtempDisposable } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, describe, test } from 'node:test';
+import { inspect } from 'node:util';
 import { promisify } from 'node:util';
 import { HttpApi, startWithConsole } from '../../../../test/support/http-api.ts';
 import { longTest } from '../../../../test/support/long.ts';
@@ -83,7 +84,7 @@ services:
 `;
 
 describe('releases', { concurrency: 10 }, () => {
-  test('[RLS1] [RLS3] [CHG28] after three releases and a prune, a rollback without files restores the first', async () => {
+  test('[RLS1] [RLS3] [CHG28] [CHG50] after three releases and a prune, a rollback without files restores the first', async () => {
     using docker = new FakeDocker(directory.path);
     await using project = await openProject(socket);
     const git = (...args: string[]): string =>
@@ -169,6 +170,27 @@ describe('releases', { concurrency: 10 }, () => {
     const promoted = await both('live');
     await project.deploy(slow, '--detach', 'live');
     assert.deepEqual(await both('live'), promoted, 'nor is a build of the promoted image');
+
+    const withArgs = (args: string): string =>
+      shop(2).replace('build: .', `build: { context: ., args: [${args}] }`);
+    const promote = (args: string, source: string) =>
+      project.deploy(withArgs(args), '--images-from', source, 'same');
+    await promote('API=live', 'shop:2');
+    await project.deploy(withArgs('API=staging, KEY=k, DATE=1'), 'staged');
+    await assert.rejects(
+      promote('API=live, KEY=k', 'staged:1'),
+      /same_web .* other build arguments: API(,| and) DATE\./,
+    );
+    await promote('API=staging, KEY=k, DATE=1, NEW=1', 'staged:1');
+    const history = await cluster.releases.ListReleases({ stack: 'staged' });
+    const { services } = await control.ListServices({});
+    const { buildArguments } = await cluster.releases.ListBuildArguments({
+      stack: 'staged',
+      number: 1,
+    });
+    for (const { digest } of buildArguments)
+      assert.ok(!inspect([history, services], { depth: null }).includes(digest.slice(0, 32)));
+    await laptop.run('stack:rm', ['staged']);
 
     const id = /sha256:(.{12})/.exec(deployed[2]?.[0]?.image ?? '')?.[1];
     await laptop.run('service:update', ['--detach', `--image=shop/web@${id}`, 'shop_web']);

@@ -100,8 +100,9 @@ export const CLI_RULES: ReadonlyMap<string, StackRule> = new Map([
   }),
   rule(Registries.ListMixedImages, {
     response: (response, scope) => ({
-      ...response,
       mixed: response.mixed.filter(({ serviceId }) => scope.hasService(serviceId)),
+      reloadedIds: response.reloadedIds.filter((id) => scope.hasService(id)),
+      uncheckedIds: response.uncheckedIds.filter((id) => scope.hasService(id)),
     }),
   }),
   rule(Mounts.ListServiceData, {

@@ -197,6 +197,12 @@ export const STACK_RULES: ReadonlyMap<string, StackRule> = new Map([
       stack: scope.token.imagesFrom.includes(stack) ? stack : scope.only(stack),
     }),
   }),
+  rule(SERVICES.Releases.ListBuildArguments, {
+    request: ({ stack, number }, scope) => ({
+      stack: scope.token.imagesFrom.includes(stack) ? stack : scope.only(stack),
+      number,
+    }),
+  }),
   ...[SERVICES.Releases.GetRoom, SERVICES.Releases.MakeRoom].map((method) =>
     rule(method, {
       request: (request, scope) => ({ ...request, stack: scope.only(request.stack) }),

@@ -17,6 +17,7 @@ export function releasesService(
     ...ofData,
     ListReleases: async ({ stack }) => (await releases()).list(context, stack),
     GetRelease: async (request) => (await releases()).get(context, request),
+    ListBuildArguments: async (request) => (await releases()).listBuildArguments(context, request),
     GetRoom: async (request) => (await room()).getRoom(context, request),
     MakeRoom: async (request) => (await room()).makeRoom(context, request),
     LockStack: async (request, caller, call) =>

@@ -32,6 +32,8 @@ export type DesiredStack = Pick<
   readonly building?: readonly string[];
   /** The built services that run a commit which the deploying checkout lacks. */
   readonly aheadOfCheckout?: readonly string[];
+  /** The services whose image was loaded again under its tag, each with the restart count that it had then. */
+  readonly reloaded?: readonly { readonly name: string; readonly forceUpdate: number }[];
   /** The dangers that were found while the images were built and pinned. */
   readonly imageDangers?: readonly Finding[];
   /** The dangers of sending files. One with a volume as its `data` counts only if that volume gets other files. */

@@ -1,7 +1,7 @@
 /** A job's last result and its next run, for the lists of the CLI and the console. Pure. */
 import { isAbandoned } from '../../model/services/job-runs.ts';
 import { runOutcome } from '../../model/services/run-outcome.ts';
-import { scheduleOf } from '../../model/services/schedule.ts';
+import { neverRuns, scheduleOf } from '../../model/services/schedule.ts';
 import { hasFailed } from '../../model/states.ts';
 import { isStopped } from '../../model/stopped.ts';
 import { taskCondition } from '../../model/tasks/task-condition.ts';
@@ -91,10 +91,15 @@ export function lastRunOf(service: Service, status: Status, all: readonly Task[]
   return isThisRun && isComplete(done.size) ? succeeded : run('stopped');
 }
 
-/** Undefined for a job without a schedule, and for one that is stopped. */
+/** Undefined for a job without a schedule, and for one that is stopped or has no replicas. */
 export function nextRunMs({ spec }: Service, nowMs: number): number | undefined {
   const text = scheduleOf(spec);
-  if (text === undefined || isStopped(spec) || scheduleProblem(spec) !== undefined)
+  if (
+    text === undefined ||
+    isStopped(spec) ||
+    neverRuns(spec) ||
+    scheduleProblem(spec) !== undefined
+  )
     return undefined;
   return timesOf(text)(nowMs);
 }

@@ -1,5 +1,8 @@
 /** The backups and copies that a stack sets for all its volumes, and which volumes inherit them (VAPI40). */
+import type { ServiceSpec } from '../../wire/gen/specs.ts';
 import type { VolumePolicy, VolumeSettings } from '../../wire/gen/volume_records.ts';
+import { type DataUse, isWithin, type ReportedData, specDataUses, UNREPORTED } from './data.ts';
+import { bindModeOf } from './node-data.ts';
 
 /** No volume's name has a colon. */
 const PREFIX = 'stack:';
@@ -47,3 +50,21 @@ export function withInherited(
   if ((own ?? backup ?? copies) === undefined) return undefined;
   return { backup, copies, maxPause: own?.maxPause ?? settings?.maxPause };
 }
+
+export const isSkipped = (policy: StackPolicy | undefined, { key }: DataUse): boolean =>
+  policy?.coverage?.skippedPaths.some((path) => isWithin(key, path)) === true;
+
+/** The paths on the host that the service writes to, and that its stack's backups omit without consent (VAPI85). */
+export function omittedPaths(
+  policy: StackPolicy | undefined,
+  spec: ServiceSpec,
+  reported: ReportedData = UNREPORTED,
+): readonly string[] {
+  if (policy?.settings?.backup === undefined || bindModeOf(spec) === 'unpinned') return [];
+  return specDataUses(spec, reported)
+    .filter((use) => use.kind === 'directory' && use.writes && !isSkipped(policy, use))
+    .map(({ key }) => key);
+}
+
+export const omittedPathsFix = (paths: readonly string[]): string =>
+  `Keep data in a named volume, add ":ro", or accept its loss with "skip: [${paths.join(', ')}]" in x-skein.backup`;

@@ -14,6 +14,7 @@ export const RELEASES = {
   textLengthMax: 1000,
   changedMax: 100,
   jobsMax: 1000,
+  buildArgumentsMax: 1000,
   /** Of one release before and after compression. It has to fit into a raft entry. */
   specBytesMax: 16 * 2 ** 20,
   storedBytesMax: 2 ** 20,

@@ -18,3 +18,9 @@ export const awaitsFirstRun = ({ spec, jobStatus }: Pick<Service, 'spec' | 'jobS
   jobStatus !== undefined &&
   jobStatus.lastExecution === undefined &&
   scheduleOf(spec) !== undefined;
+
+/** A job with a schedule and no replicas, which is how schedulers for Swarm want it written (CHG51). */
+export const neverRuns = (spec: ServiceSpec): boolean =>
+  spec.mode?.case === 'replicatedJob' &&
+  spec.mode.value.totalCompletions === 0n &&
+  scheduleOf(spec) !== undefined;

@@ -1,5 +1,6 @@
 /** `backup`, `copies`, `max_pause` and `expendable` in the top-level `x-skein` (VAPI41). */
 import type { StackPolicy } from '../../model/data/stack-policy.ts';
+import { cleanPath } from '../../model/tasks/docker-socket.ts';
 import { VolumeSettings } from '../../wire/gen/volume_records.ts';
 import { STACK_DATA } from '../schema.ts';
 import type { Entry, Tree } from '../source/tree.ts';
@@ -36,7 +37,7 @@ function completedPart(block: Entries, part: 'backup' | 'copies', own: Entry): E
   if (ofStack === undefined) return own;
   const isManual = textOf(own.value, 'failover') === 'manual';
   const inherited = [...keysOf(part, ofStack)].filter(
-    ([key]) => !isManual || !['after', 'max_loss'].includes(key),
+    ([key]) => key !== 'skip' && (!isManual || !['after', 'max_loss'].includes(key)),
   );
   return { ...own, value: entriesAt(own.value.place, [...inherited, ...keys]) };
 }
@@ -70,11 +71,22 @@ export function stackPolicyIn(
     diagnostics.wrong(block.get(part)?.place ?? place, problem),
   );
   if (parts.length === 0 && !expendable) return undefined;
+  const skip = [keys.backup?.skip ?? []].flat().map((path = '') => path);
+  for (const path of skip.filter((each) => !each.startsWith('/')))
+    diagnostics.wrong(
+      block.get('backup')?.place ?? place,
+      `"skip" lists absolute paths on a node, which "${path}" is not`,
+    );
   const volumes = [...entriesOf(entriesOf(lowered).get('volumes')?.value)];
   const withOwn = (part: string): readonly string[] =>
     volumes.flatMap(([name, { value }]) => (entriesOf(value).has(part) ? name : []));
   return {
     settings: expendable ? VolumeSettings.create() : settings,
-    coverage: { expendable, ownBackup: withOwn('backup'), ownCopies: withOwn('copies') },
+    coverage: {
+      expendable,
+      ownBackup: withOwn('backup'),
+      ownCopies: withOwn('copies'),
+      skippedPaths: skip.map(cleanPath),
+    },
   };
 }

@@ -3052,8 +3052,15 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['image', 'image', 2, 'string', 'optional'],
     ['variants', 'variants', 3, 'skein.v1.ImageVariant', 'repeated'],
   ],
-  'skein.v1.ListMixedImagesRequest': [['service_ids', 'serviceIds', 1, 'string', 'repeated']],
-  'skein.v1.ListMixedImagesResponse': [['mixed', 'mixed', 1, 'skein.v1.MixedImage', 'repeated']],
+  'skein.v1.ListMixedImagesRequest': [
+    ['service_ids', 'serviceIds', 1, 'string', 'repeated'],
+    ['finds_reloaded', 'findsReloaded', 2, 'bool', 'optional'],
+  ],
+  'skein.v1.ListMixedImagesResponse': [
+    ['mixed', 'mixed', 1, 'skein.v1.MixedImage', 'repeated'],
+    ['reloaded_ids', 'reloadedIds', 2, 'string', 'repeated'],
+    ['unchecked_ids', 'uncheckedIds', 3, 'string', 'repeated'],
+  ],
   'skein.v1.PullServiceImageRequest': [
     ['spec', 'spec', 1, 'docker.swarmkit.v1.ServiceSpec', 'optional'],
   ],
@@ -3072,9 +3079,10 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['platform', 'platform', 4, 'string', 'optional'],
     ['task_ids', 'taskIds', 5, 'string', 'repeated'],
   ],
-  'skein.v1.ListRunningImagesRequest': [],
+  'skein.v1.ListRunningImagesRequest': [['tags', 'tags', 1, 'map<string,string>', 'map']],
   'skein.v1.ListRunningImagesResponse': [
     ['images', 'images', 1, 'skein.v1.RunningImage', 'repeated'],
+    ['reloaded_task_ids', 'reloadedTaskIds', 2, 'string', 'repeated'],
   ],
   'skein.v1.PulledImage': [
     ['id', 'id', 1, 'string', 'optional'],
@@ -3099,6 +3107,18 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['image', 'image', 2, 'string', 'optional'],
     ['platforms', 'platforms', 3, 'docker.swarmkit.v1.Platform', 'repeated'],
     ['build', 'build', 65, 'string', 'optional'],
+  ],
+  'skein.v1.BuildArgument': [
+    ['service', 'service', 1, 'string', 'optional'],
+    ['name', 'name', 2, 'string', 'optional'],
+    ['digest', 'digest', 3, 'string', 'optional'],
+  ],
+  'skein.v1.ListBuildArgumentsRequest': [
+    ['stack', 'stack', 1, 'string', 'optional'],
+    ['number', 'number', 2, 'uint32', 'optional'],
+  ],
+  'skein.v1.ListBuildArgumentsResponse': [
+    ['build_arguments', 'buildArguments', 1, 'skein.v1.BuildArgument', 'repeated'],
   ],
   'skein.v1.ReleasedPayload': [
     ['kind', 'kind', 1, 'string', 'optional'],
@@ -3173,6 +3193,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['unattended', 'unattended', 70, 'bool', 'optional'],
     ['blameless', 'blameless', 71, 'bool', 'optional'],
     ['stays', 'stays', 72, 'bool', 'optional'],
+    ['build_arguments', 'buildArguments', 80, 'skein.v1.BuildArgument', 'repeated'],
   ],
   'skein.v1.StoredCheck': [
     ['stack', 'stack', 1, 'string', 'optional'],
@@ -3273,6 +3294,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['answered', 'answered', 50, 'skein.v1.AnsweredRoute', 'repeated'],
     ['check', 'check', 70, 'skein.v1.ReleaseCheck', 'optional'],
     ['automatic', 'automatic', 71, 'bool', 'optional'],
+    ['build_arguments', 'buildArguments', 80, 'skein.v1.BuildArgument', 'repeated'],
   ],
   'skein.v1.UpdateReleaseRequest': [
     ['stack', 'stack', 1, 'string', 'optional'],
@@ -4345,6 +4367,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['expendable', 'expendable', 1, 'bool', 'optional'],
     ['own_backup', 'ownBackup', 2, 'string', 'repeated'],
     ['own_copies', 'ownCopies', 3, 'string', 'repeated'],
+    ['skipped_paths', 'skippedPaths', 4, 'string', 'repeated'],
   ],
   'skein.v1.VolumeSettings': [
     ['copies', 'copies', 1, 'skein.v1.VolumeCopySettings', 'optional'],

@@ -88,6 +88,160 @@ export const ReleasedService: Codec<ReleasedService> = {
   },
 };
 
+export type BuildArgument = {
+  readonly service: string;
+  readonly name: string;
+  readonly digest: string;
+};
+
+const KNOWN_BuildArgument: ReadonlySet<number> = new Set([1, 2, 3]);
+export const BuildArgument: Codec<BuildArgument> = {
+  name: 'skein.v1.BuildArgument',
+  create(init: Init<BuildArgument> = {}): BuildArgument {
+    return {
+      service: init.service ?? '',
+      name: init.name ?? '',
+      digest: init.digest ?? '',
+    };
+  },
+  encode: (message) => encodeWith(BuildArgument.write, message),
+  decode: (bytes) => decodeWith('skein.v1.BuildArgument', BuildArgument.read, bytes),
+  write(w: Writer, m: BuildArgument): void {
+    if (m.digest !== '') {
+      w.string(m.digest);
+      w.varint(26);
+    }
+    if (m.name !== '') {
+      w.string(m.name);
+      w.varint(18);
+    }
+    if (m.service !== '') {
+      w.string(m.service);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): BuildArgument {
+    let _service: string = '';
+    let _name: string = '';
+    let _digest: string = '';
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _service = r.string();
+          break;
+        case 18:
+          _name = r.string();
+          break;
+        case 26:
+          _digest = r.string();
+          break;
+        default:
+          r.skip(tag, KNOWN_BuildArgument);
+      }
+    }
+    return {
+      service: _service,
+      name: _name,
+      digest: _digest,
+    };
+  },
+};
+
+export type ListBuildArgumentsRequest = {
+  readonly stack: string;
+  readonly number: number;
+};
+
+const KNOWN_ListBuildArgumentsRequest: ReadonlySet<number> = new Set([1, 2]);
+export const ListBuildArgumentsRequest: Codec<ListBuildArgumentsRequest> = {
+  name: 'skein.v1.ListBuildArgumentsRequest',
+  create(init: Init<ListBuildArgumentsRequest> = {}): ListBuildArgumentsRequest {
+    return {
+      stack: init.stack ?? '',
+      number: init.number ?? 0,
+    };
+  },
+  encode: (message) => encodeWith(ListBuildArgumentsRequest.write, message),
+  decode: (bytes) =>
+    decodeWith('skein.v1.ListBuildArgumentsRequest', ListBuildArgumentsRequest.read, bytes),
+  write(w: Writer, m: ListBuildArgumentsRequest): void {
+    if (m.number !== 0) {
+      w.varint(m.number);
+      w.varint(16);
+    }
+    if (m.stack !== '') {
+      w.string(m.stack);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): ListBuildArgumentsRequest {
+    let _stack: string = '';
+    let _number: number = 0;
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _stack = r.string();
+          break;
+        case 16:
+          _number = r.uint32();
+          break;
+        default:
+          r.skip(tag, KNOWN_ListBuildArgumentsRequest);
+      }
+    }
+    return {
+      stack: _stack,
+      number: _number,
+    };
+  },
+};
+
+export type ListBuildArgumentsResponse = {
+  readonly buildArguments: readonly BuildArgument[];
+};
+
+const KNOWN_ListBuildArgumentsResponse: ReadonlySet<number> = new Set([1]);
+export const ListBuildArgumentsResponse: Codec<ListBuildArgumentsResponse> = {
+  name: 'skein.v1.ListBuildArgumentsResponse',
+  create(init: Init<ListBuildArgumentsResponse> = {}): ListBuildArgumentsResponse {
+    return {
+      buildArguments: (init.buildArguments ?? []).map((v) => BuildArgument.create(v)),
+    };
+  },
+  encode: (message) => encodeWith(ListBuildArgumentsResponse.write, message),
+  decode: (bytes) =>
+    decodeWith('skein.v1.ListBuildArgumentsResponse', ListBuildArgumentsResponse.read, bytes),
+  write(w: Writer, m: ListBuildArgumentsResponse): void {
+    let mark = 0;
+    for (let i = m.buildArguments.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      BuildArgument.write(w, m.buildArguments[i]!);
+      w.close(mark);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): ListBuildArgumentsResponse {
+    let inner = 0;
+    const _buildArguments: BuildArgument[] = [];
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _buildArguments.push(BuildArgument.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
+        default:
+          r.skip(tag, KNOWN_ListBuildArgumentsResponse);
+      }
+    }
+    return {
+      buildArguments: _buildArguments,
+    };
+  },
+};
+
 export type ReleasedPayload = {
   readonly kind: string;
   readonly id: string;
@@ -856,9 +1010,10 @@ export type StoredRelease = {
   readonly unattended: boolean;
   readonly blameless: boolean;
   readonly stays: boolean;
+  readonly buildArguments: readonly BuildArgument[];
 };
 
-const KNOWN_StoredRelease: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 55, 70, 71, 72]);
+const KNOWN_StoredRelease: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 55, 70, 71, 72, 80]);
 export const StoredRelease: Codec<StoredRelease> = {
   name: 'skein.v1.StoredRelease',
   create(init: Init<StoredRelease> = {}): StoredRelease {
@@ -872,12 +1027,19 @@ export const StoredRelease: Codec<StoredRelease> = {
       unattended: init.unattended ?? false,
       blameless: init.blameless ?? false,
       stays: init.stays ?? false,
+      buildArguments: (init.buildArguments ?? []).map((v) => BuildArgument.create(v)),
     };
   },
   encode: (message) => encodeWith(StoredRelease.write, message),
   decode: (bytes) => decodeWith('skein.v1.StoredRelease', StoredRelease.read, bytes),
   write(w: Writer, m: StoredRelease): void {
     let mark = 0;
+    for (let i = m.buildArguments.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      BuildArgument.write(w, m.buildArguments[i]!);
+      w.close(mark);
+      w.varint(642);
+    }
     if (m.stays !== false) {
       w.bool(m.stays);
       w.varint(576);
@@ -926,6 +1088,7 @@ export const StoredRelease: Codec<StoredRelease> = {
     let _unattended: boolean = false;
     let _blameless: boolean = false;
     let _stays: boolean = false;
+    const _buildArguments: BuildArgument[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -957,6 +1120,10 @@ export const StoredRelease: Codec<StoredRelease> = {
         case 576:
           _stays = r.bool();
           break;
+        case 642:
+          _buildArguments.push(BuildArgument.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
         default:
           r.skip(tag, KNOWN_StoredRelease);
       }
@@ -971,6 +1138,7 @@ export const StoredRelease: Codec<StoredRelease> = {
       unattended: _unattended,
       blameless: _blameless,
       stays: _stays,
+      buildArguments: _buildArguments,
     };
   },
 };
@@ -2141,10 +2309,11 @@ export type BeginReleaseRequest = {
   readonly answered: readonly AnsweredRoute[];
   readonly check: ReleaseCheck | undefined;
   readonly automatic: boolean;
+  readonly buildArguments: readonly BuildArgument[];
 };
 
 const KNOWN_BeginReleaseRequest: ReadonlySet<number> = new Set([
-  1, 2, 3, 4, 5, 6, 7, 55, 50, 70, 71,
+  1, 2, 3, 4, 5, 6, 7, 55, 50, 70, 71, 80,
 ]);
 export const BeginReleaseRequest: Codec<BeginReleaseRequest> = {
   name: 'skein.v1.BeginReleaseRequest',
@@ -2161,12 +2330,19 @@ export const BeginReleaseRequest: Codec<BeginReleaseRequest> = {
       answered: (init.answered ?? []).map((v) => AnsweredRoute.create(v)),
       check: init.check === undefined ? undefined : ReleaseCheck.create(init.check),
       automatic: init.automatic ?? false,
+      buildArguments: (init.buildArguments ?? []).map((v) => BuildArgument.create(v)),
     };
   },
   encode: (message) => encodeWith(BeginReleaseRequest.write, message),
   decode: (bytes) => decodeWith('skein.v1.BeginReleaseRequest', BeginReleaseRequest.read, bytes),
   write(w: Writer, m: BeginReleaseRequest): void {
     let mark = 0;
+    for (let i = m.buildArguments.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      BuildArgument.write(w, m.buildArguments[i]!);
+      w.close(mark);
+      w.varint(642);
+    }
     if (m.automatic !== false) {
       w.bool(m.automatic);
       w.varint(568);
@@ -2229,6 +2405,7 @@ export const BeginReleaseRequest: Codec<BeginReleaseRequest> = {
     const _answered: AnsweredRoute[] = [];
     let _check: ReleaseCheck | undefined;
     let _automatic: boolean = false;
+    const _buildArguments: BuildArgument[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -2267,6 +2444,10 @@ export const BeginReleaseRequest: Codec<BeginReleaseRequest> = {
         case 568:
           _automatic = r.bool();
           break;
+        case 642:
+          _buildArguments.push(BuildArgument.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
         default:
           r.skip(tag, KNOWN_BeginReleaseRequest);
       }
@@ -2283,6 +2464,7 @@ export const BeginReleaseRequest: Codec<BeginReleaseRequest> = {
       answered: _answered,
       check: _check,
       automatic: _automatic,
+      buildArguments: _buildArguments,
     };
   },
 };

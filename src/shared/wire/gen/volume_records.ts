@@ -3317,9 +3317,10 @@ export type StackCoverage = {
   readonly expendable: boolean;
   readonly ownBackup: readonly string[];
   readonly ownCopies: readonly string[];
+  readonly skippedPaths: readonly string[];
 };
 
-const KNOWN_StackCoverage: ReadonlySet<number> = new Set([1, 2, 3]);
+const KNOWN_StackCoverage: ReadonlySet<number> = new Set([1, 2, 3, 4]);
 export const StackCoverage: Codec<StackCoverage> = {
   name: 'skein.v1.StackCoverage',
   create(init: Init<StackCoverage> = {}): StackCoverage {
@@ -3327,11 +3328,16 @@ export const StackCoverage: Codec<StackCoverage> = {
       expendable: init.expendable ?? false,
       ownBackup: [...(init.ownBackup ?? [])],
       ownCopies: [...(init.ownCopies ?? [])],
+      skippedPaths: [...(init.skippedPaths ?? [])],
     };
   },
   encode: (message) => encodeWith(StackCoverage.write, message),
   decode: (bytes) => decodeWith('skein.v1.StackCoverage', StackCoverage.read, bytes),
   write(w: Writer, m: StackCoverage): void {
+    for (let i = m.skippedPaths.length - 1; i >= 0; i -= 1) {
+      w.string(m.skippedPaths[i]!);
+      w.varint(34);
+    }
     for (let i = m.ownCopies.length - 1; i >= 0; i -= 1) {
       w.string(m.ownCopies[i]!);
       w.varint(26);
@@ -3349,6 +3355,7 @@ export const StackCoverage: Codec<StackCoverage> = {
     let _expendable: boolean = false;
     const _ownBackup: string[] = [];
     const _ownCopies: string[] = [];
+    const _skippedPaths: string[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -3361,6 +3368,9 @@ export const StackCoverage: Codec<StackCoverage> = {
         case 26:
           _ownCopies.push(r.string());
           break;
+        case 34:
+          _skippedPaths.push(r.string());
+          break;
         default:
           r.skip(tag, KNOWN_StackCoverage);
       }
@@ -3369,6 +3379,7 @@ export const StackCoverage: Codec<StackCoverage> = {
       expendable: _expendable,
       ownBackup: _ownBackup,
       ownCopies: _ownCopies,
+      skippedPaths: _skippedPaths,
     };
   },
 };

@@ -246,6 +246,8 @@ test('a deployer', async (t) => {
     await releases.ListReleases({ stack: 'staging' });
     await assert.rejects(releases.GetRelease({ stack: 'staging', number: 1 }), DENIED);
     await assert.rejects(releases.ListReleases({ stack: 'shop_next' }), DENIED);
+    await releases.ListBuildArguments({ stack: 'staging', number: 1 });
+    await assert.rejects(releases.ListBuildArguments({ stack: 'shop_next', number: 1 }), DENIED);
     await assert.rejects(releases.LockStack({ stack: 'shop_next', lockId: 'a' }), DENIED);
     const { id: serviceId } = await stored('shop_next_web');
     await assert.rejects(edge.ListRouteChecks({ serviceId }), { code: Code.NOT_FOUND });

@@ -9,6 +9,7 @@ import {
   whyReadOnly,
 } from '../../../workloads/volumes/backups/hold.ts';
 import type { View } from '../../../cluster/store/view.ts';
+import { reportedDataOf } from '../../../workloads/volumes/locate.ts';
 import { listVolumes } from '../../../workloads/volumes/listing.ts';
 import { fileProtectionText } from '../../../../shared/client/data-notes.ts';
 import {
@@ -20,7 +21,11 @@ import {
 import { keptVersionsOf } from '../../../../shared/model/data/mount-labels.ts';
 import { bindModeOf } from '../../../../shared/model/data/node-data.ts';
 import { isInWalMode } from '../../../../shared/model/data/sqlite.ts';
-import { stackPolicyName } from '../../../../shared/model/data/stack-policy.ts';
+import {
+  omittedPaths,
+  omittedPathsFix,
+  stackPolicyName,
+} from '../../../../shared/model/data/stack-policy.ts';
 import { isRun } from '../../../../shared/model/services/runs.ts';
 import type { Service } from '../../../../shared/wire/gen/objects.ts';
 import { changedCopiesOf } from '../../../workloads/volumes/node-data/file-copies.ts';
@@ -126,9 +131,25 @@ function ofFiles(view: View, service: Service): Found[] {
   return [{ code: `${kind}-partial`, kind: 'service', objectId: id, name, stack, reason, command }];
 }
 
+/** Host directories that the stack's backups omit (VAPI85). */
+function ofDirectories(view: View, service: Service): Found | undefined {
+  const { id, spec } = service;
+  const stack = stackOf(service);
+  if (stack === undefined || isRun(spec.annotations)) return undefined;
+  const policy = volumePolicies.find(view, stackPolicyName(stack))[0]?.value;
+  const paths = omittedPaths(policy, spec, reportedDataOf(view, claimantOfSlot(service, 1)));
+  if (paths.length === 0) return undefined;
+  const { name } = spec.annotations;
+  const reason = `its stack's backups do not include ${paths.join(', ')} on its node. ${omittedPathsFix(paths)}`;
+  const command = skeinCommand('service', 'ps', name);
+  return { code: 'backup-partial', kind: 'service', objectId: id, name, stack, reason, command };
+}
+
 export function protectionProblems(view: View, nowMs: number): Found[] {
   const found = [...ofReadOnlyTargets(view), ...unknownBackupProblems(view)];
   if (volumePolicies.all(view).every(({ value }) => value.settings === undefined)) return found;
-  const files = [...view.services.all()].flatMap((service) => ofFiles(view, service));
-  return [...found, ...ofVolumes(view, nowMs), ...files];
+  const ofServices = [...view.services.all()].flatMap(
+    (service) => ofDirectories(view, service) ?? ofFiles(view, service),
+  );
+  return [...found, ...ofVolumes(view, nowMs), ...ofServices];
 }

@@ -6,9 +6,14 @@ import type { CollectorOptions } from './collector.ts';
 
 export const engineImagesService = (options: CollectorOptions): Implementation =>
   implement('EngineImages', {
-    ListRunningImages: async (_request, _caller, { signal }) => {
-      const { runningImages } = await import('./running.ts');
-      return { images: await runningImages({ socketPath: options.socketPath, signal }) };
+    ListRunningImages: async ({ tags }, _caller, { signal }) => {
+      const { reloadedTasks, runningImages } = await import('./running.ts');
+      return Object.keys(tags).length > 0
+        ? { images: [], reloadedTaskIds: await reloadedTasks(options, tags, signal) }
+        : {
+            images: await runningImages({ socketPath: options.socketPath, signal }),
+            reloadedTaskIds: [],
+          };
     },
     ListPulledImages: async (_request, _caller, { signal }) => {
       const { pulledImages } = await import('./collector.ts');

@@ -35,8 +35,11 @@ export function registriesService(
     }),
     ResolveImage: async (request, _, { signal }) =>
       (await handlers()).resolve(context, request, signal),
-    ListMixedImages: async ({ serviceIds }) => {
-      return { mixed: await new MixedImages(context).find(serviceIds) };
+    ListMixedImages: async ({ serviceIds, findsReloaded }) => {
+      if (findsReloaded)
+        return (await import('./reloaded-images.ts')).findReloaded(context, serviceIds);
+      const mixed = await new MixedImages(context).find(serviceIds);
+      return { mixed, reloadedIds: [], uncheckedIds: [] };
     },
   });
 }

@@ -87,7 +87,10 @@ export async function removeKeptNetworks(
 ): Promise<readonly Change[]> {
   if (!applied.changes.some(({ action, kind }) => action === 'kept' && kind === 'network'))
     return [];
-  const { steps, changes } = await planDeploy(cluster, desired, { prune: true });
+  const { steps, changes } = await planDeploy(cluster, desired, {
+    prune: true,
+    mayOmitPaths: true,
+  });
   const removals = steps.filter((step) => step.op === 'remove' && step.kind === 'network');
   const done = await apply(cluster, { refusals: [], changes, steps: removals, services: [] });
   return done.changes.filter(({ action, kind }) => action === 'removed' && kind === 'network');
@@ -277,7 +280,8 @@ class Execution {
       if (this.#doomed.has(id)) await this.#removeServices(step);
       this.#removed.push(id);
       const service = this.#services.get(id);
-      if (awaitsTasks && service !== undefined) await tasksHaveToStop(this.#cluster, service);
+      if (awaitsTasks && service !== undefined)
+        await tasksHaveToStop(this.#cluster, service, this.#options.deadlineMs);
     } else {
       await tasksHaveToEnd(this.#cluster, this.#removed.splice(0));
       try {

@@ -108,6 +108,13 @@ export class Jobs {
     );
   }
 
+  /** False once the restart is stored, so the plan of a later phase does not repeat it (REG12). */
+  isReloaded({ spec: { annotations, task } }: Service): boolean {
+    return (this.#draft.desired.reloaded ?? []).some(
+      ({ name, forceUpdate }) => name === annotations.name && forceUpdate === task.forceUpdate,
+    );
+  }
+
   /** Whether a running service needs a new task to get its own sent files back (RLS22). */
   hasReplacedFilesOf({ id, spec }: Service): boolean {
     const isIdle =
@@ -128,7 +135,7 @@ export class Jobs {
         this.hasEnded(after) ||
         this.hasReplacedFilesOf(after)
       : this.isAwaited(after) && !isJob(after.spec);
-    if (!isForced) return transition;
+    if (!isForced && !this.isReloaded(before)) return transition;
     const spec = withTask(after.spec, { forceUpdate: task.forceUpdate + 1 });
     return { role: 'updated', before, after: { ...after, spec } };
   }

@@ -27,7 +27,7 @@ import { specFacts } from '../../consequences/facts.ts';
 import { startedWarning } from '../../consequences/started.ts';
 import { type Consequence, PlannedDeploy } from '../../../wire/gen/consequences.ts';
 import { SharedParts } from '../compose/shared-parts.ts';
-import { planStackPolicy } from './stack-policy.ts';
+import { planStackPolicy, refuseOmissions } from './stack-policy.ts';
 import { portDangers } from '../warnings/port-dangers.ts';
 import { cpuSharesWarnings } from '../compose/cpu-shares.ts';
 
@@ -44,6 +44,8 @@ export type PlanOptions = {
   readonly atomic?: boolean;
   /** The plan is only shown, so it may leave out what the caller cannot compare. */
   readonly isDryRun?: boolean;
+  /** Host paths that the backups omit are no reason to refuse, as for a one-off command or a local cluster. */
+  readonly mayOmitPaths?: boolean;
 };
 
 type Drafted = ServicesPlan & {
@@ -55,7 +57,14 @@ type Drafted = ServicesPlan & {
 function draftOf(
   desired: DesiredStack,
   current: ClusterState,
-  { prune = false, keep, isRollback = false, showValues = false, atomic = false }: PlanOptions = {},
+  {
+    prune = false,
+    keep,
+    isRollback = false,
+    showValues = false,
+    atomic = false,
+    mayOmitPaths = false,
+  }: PlanOptions = {},
 ): Drafted {
   const shared = isRollback ? undefined : new SharedParts(desired, current);
   const draft = new Draft(shared?.desired ?? desired, current, prune !== false, keep);
@@ -66,6 +75,7 @@ function draftOf(
   // A service's first task must find the mode of its volume in place.
   planVolumes(draft);
   const ofPolicy = isRollback ? [] : planStackPolicy(draft);
+  if (!isRollback && !mayOmitPaths) refuseOmissions(draft);
   draft.warnings.push(...newVolumeWarnings(draft));
   const objects = {
     networks: planNetworks(draft),

@@ -4,7 +4,14 @@ import { singleLine } from '../../../kit/message-lines.ts';
 import { hasHooks } from '../../../model/backups/backup-hooks.ts';
 import { type DataUse, dataText, declaredSpecData } from '../../../model/data/data.ts';
 import { ANONYMOUS, bindModeOf } from '../../../model/data/node-data.ts';
-import { inherits, type StackPolicy, stackPolicyName } from '../../../model/data/stack-policy.ts';
+import {
+  inherits,
+  isSkipped,
+  omittedPaths,
+  omittedPathsFix,
+  type StackPolicy,
+  stackPolicyName,
+} from '../../../model/data/stack-policy.ts';
 import {
   isLocalVolume,
   isSticky,
@@ -28,13 +35,10 @@ const modeOf = ({ desired, current }: Draft, name: string): VolumeMode | undefin
 const isCache = (draft: Draft, name: string): boolean =>
   !isSticky(modeOf(draft, name) ?? VolumeMode.FOLLOW);
 
-function whyMissed(
-  draft: Draft,
-  spec: ServiceSpec,
-  { kind, name, mount, scope }: DataUse,
-): string | undefined {
+function whyMissed(draft: Draft, spec: ServiceSpec, use: DataUse): string | undefined {
+  const { kind, name, mount, scope } = use;
   if (kind === 'directory')
-    return bindModeOf(spec) === 'unpinned'
+    return bindModeOf(spec) === 'unpinned' || isSkipped(draft.desired.stackPolicy, use)
       ? undefined
       : 'it is a path on the host. Keep data in a named volume, or add ":ro"';
   if (kind === 'anonymous' || mount === undefined) return undefined;
@@ -81,6 +85,24 @@ function* missedFiles({ desired }: Draft): Iterable<string> {
     yield (
       `the stack's backups and copies do not include file ${singleLine(name)}: it is a single file. If the service writes to it, ` +
       'keep it in a mounted directory; otherwise add ":ro". Once it is written, "skein problems" says how to keep its contents'
+    );
+  }
+}
+
+/** A gap that the stack already has is a problem instead, so that the stack still deploys (VAPI85). */
+export function refuseOmissions(draft: Draft): void {
+  const { desired, current } = draft;
+  const policy = desired.stackPolicy ?? (desired.selection && current.stackPolicy);
+  const known = new Set(
+    draft.owned(current.services).flatMap(({ spec }) => omittedPaths(current.stackPolicy, spec)),
+  );
+  for (const spec of [...desired.services, ...(desired.selection?.others ?? [])]) {
+    const paths = [...new Set(omittedPaths(policy, spec)).difference(known)];
+    if (paths.length === 0) continue;
+    draft.refuseThat(
+      'conflict',
+      { kind: 'service', name: spec.annotations.name },
+      `can write to ${paths.join(', ')} on its node, which the stack's backups cannot include. ${omittedPathsFix(paths)}`,
     );
   }
 }
@@ -165,6 +187,7 @@ const textsOf = (coverage: StackCoverage | undefined): Record<string, string> =>
   expendable: String(coverage?.expendable ?? false),
   'with their own backup': coverage?.ownBackup.join(', ') || 'none',
   'with their own copies': coverage?.ownCopies.join(', ') || 'none',
+  'skipped paths': coverage?.skippedPaths.join(', ') || 'none',
 });
 
 function coverageChanges(

@@ -2,7 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { withCluster } from '../../../../main/cli/connection.ts';
-import { openControlSocket } from '../../../../main/cli/testing/control-socket.ts';
+import { withReloadedImages } from '../../../../main/cli/deploy/reloaded-images.ts';
+import { FakeTerminal, openControlSocket } from '../../../../main/cli/testing/control-socket.ts';
 import { containerOf, withContainer } from '../../../spec/edit.ts';
 import { readStack } from '../../../stack/in-memory.ts';
 import type { ServiceSpec } from '../../../wire/gen/specs.ts';
@@ -12,6 +13,7 @@ import { checkChange, warningText } from '../../consequences/check.ts';
 import { findService } from '../../lookup.ts';
 import { stopService } from '../../operator.ts';
 import { updateService } from '../../service-writes.ts';
+import { nextRunMs } from '../../text/job-results.ts';
 import { planDeploy, type PlanOptions } from '../plan/plan.ts';
 import { limitedTo } from '../plan/selection.ts';
 import type { DesiredStack } from '../steps.ts';
@@ -426,4 +428,39 @@ test('[CHG12] a limited deploy changes the named services and what they need, an
       limitedTo(cluster, files, ['wbe']),
       /cannot deploy service wbe: .* cache, db, jobs, migrate, web$/,
     );
+  }));
+
+const report = (replicas: number, image = 'a'): DesiredStack =>
+  stack({
+    services: { report: { image, deploy: { replicas }, 'x-skein': { schedule: '@daily' } } },
+  });
+
+test('[CHG51] a schedule without replicas is a danger once, and announces no run', () =>
+  inCluster(async (cluster) => {
+    assert.equal(await dangersOf(cluster, report(1)), '');
+    assert.match(await dangersOf(cluster, report(0)), /^never-runs: service s_report .*"replicas"/);
+    await deployStack(cluster, report(0));
+    assert.equal(await dangersOf(cluster, report(0, 'b')), '');
+    assert.equal(nextRunMs(await findService(cluster.control, 's_report'), 0), undefined);
+  }));
+
+test('[REG12] a reloaded image restarts its service and runs its migration, once', () =>
+  inCluster(async (cluster) => {
+    const depends_on = { migrate: { condition: 'service_completed_successfully' } };
+    const files = stack({
+      services: { web: { image: 'a', depends_on }, migrate: { image: 'a' }, db: { image: 'b' } },
+    });
+    await deployStack(cluster, files);
+    const reloadedIds = [(await findService(cluster.control, 's_web')).id];
+    const ListMixedImages = async () => ({ mixed: [], reloadedIds, uncheckedIds: [] });
+    const registries = { ...cluster.registries, ListMixedImages };
+    const desired = await withReloadedImages({ ...cluster, registries }, files, new FakeTerminal());
+    const restarted = async () =>
+      (await planDeploy(cluster, desired)).changes
+        .filter(({ details }) => details?.includes('image: loaded again under its tag'))
+        .map(({ action, name }) => `${action} ${name}`);
+    assert.deepEqual(await restarted(), ['updated s_migrate', 'updated s_web']);
+    await deployStack(cluster, desired);
+    assert.deepEqual(await restarted(), []);
+    assert.equal((await findService(cluster.control, 's_web')).spec.task.forceUpdate, 1);
   }));

@@ -1,7 +1,8 @@
 /** The dangers of a deploy that only a client with the files can see. The leader finds the others (CHG1). */
 import { changedDirectories } from '../../../model/data/sent-directories.ts';
+import { neverRuns } from '../../../model/services/schedule.ts';
 import { emptied, type Payload } from '../../consequences/emptied.ts';
-import type { Finding } from '../../consequences/facts.ts';
+import { type Finding, warning } from '../../consequences/facts.ts';
 import { lostVariables } from '../../consequences/lost-variables.ts';
 import { olderBuild } from '../../consequences/older-build.ts';
 import { ownTags, tagMoved } from '../../consequences/tag-moved.ts';
@@ -64,6 +65,10 @@ export function* fileDangers(draft: Draft, objects: PlannedObjects): Iterable<Fi
       payloadOf,
       reported,
     });
+    if (after && neverRuns(after) && !(before && neverRuns(before))) {
+      const text = `service ${name} has a schedule and 0 replicas, so it never runs. Remove "replicas": a scheduled job has tasks only during its runs`;
+      yield warning('never-runs', name, '', text);
+    }
     if (before === undefined) continue;
     yield* olderBuild(before, spec, desired.aheadOfCheckout?.includes(name) === true);
     if (after === undefined) continue;
