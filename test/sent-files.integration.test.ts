@@ -21,7 +21,9 @@ test('[REM17] [SENT8] an ignored path follows the laptop until a container write
   assert.equal(volume.files()['data/orders'], 'real');
   volume.remove('data/orders');
   laptop.write({ 'dist/a': '2' });
-  assert.deepEqual((await laptop.deploy()).dangers, []);
+  const { dangers } = await laptop.deploy();
+  assert.equal(dangers.length, 1);
+  assert.match(dangers.join(), /your changes to \.\/app\/data\/seed, because/);
   assert.deepEqual(volume.files(), { 'data/seed': '1', 'dist/a': '2', 'dist/mounted': '' });
 });
 
