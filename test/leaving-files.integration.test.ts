@@ -1,10 +1,12 @@
-/** What a node that leaves its cluster does with the single files that containers can write to. */
+/** What a node does with the single files that containers can write to, when it or a task leaves. */
 import assert from 'node:assert/strict';
 import * as fs from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { forgetCluster } from '../src/main/runtime/node/leaving.ts';
+import { readPart, writePart } from '../src/main/workloads/volumes/worker/file-parts.ts';
+import { FilePart } from '../src/shared/wire/gen/volumes.ts';
 import { KeptFiles } from '../src/workers/tasks/executors/docker/kept-files.ts';
 import type { TaskFile } from '../src/workers/tasks/executors/task-files.ts';
 
@@ -26,7 +28,7 @@ function open(t: TestContext) {
     files.use('t1', path, SENT);
     return path;
   };
-  return { stateDir, mount };
+  return { stateDir, root: join(stateDir, 'worker', 'files'), mount };
 }
 
 test('[NODE24] written files stay in place, and no later node mounts or deletes them', async (t) => {
@@ -57,4 +59,28 @@ test('[NODE24] nothing stays if no file was written', async (t) => {
   mount('./key');
   await forgetCluster(stateDir);
   assert.deepEqual(fs.readdirSync(stateDir), []);
+});
+
+test('[BIND34] a large file arrives in place, and the changes that it replaces are kept', async (t) => {
+  const [from, to] = [open(t), open(t)];
+  const [source, target] = [from.mount('./db.json'), to.mount('./db.json')];
+  const text = 'new'.repeat(500_000);
+  fs.writeFileSync(source, text);
+  fs.writeFileSync(target, 'left behind');
+  const { ino } = fs.statSync(target);
+  for (let offset = 0, isLast = false; !isLast;) {
+    assert.equal(fs.readFileSync(target, 'utf8'), 'left behind');
+    const part =
+      (await readPart(from.root, FilePart.create({ path: source, offset }))) ?? assert.fail();
+    await writePart(to.root, { ...part, stack: 'shop', name: './db.json' });
+    offset += part.data.length;
+    ({ isLast } = part);
+  }
+  assert.deepEqual(
+    [fs.readFileSync(target, 'utf8') === text, fs.statSync(target).ino],
+    [true, ino],
+  );
+  const kept = fs.globSync(`${target}.*`).map((path) => fs.readFileSync(path, 'utf8'));
+  assert.deepEqual(kept, ['left behind']);
+  assert.equal(await readPart(from.root, FilePart.create({ path: target })), undefined);
 });

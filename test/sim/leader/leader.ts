@@ -26,6 +26,7 @@ import { TermStore } from '../../../src/main/cluster/store/term-store.ts';
 import type { Store } from '../../../src/main/cluster/store/transaction.ts';
 import { JobBoard } from '../../../src/main/workloads/volumes/moves/job-board.ts';
 import { NodeVolumes } from '../../../src/main/workloads/volumes/node-volumes.ts';
+import { fileCopier } from '../../../src/main/orchestration/leader/volumes/file-copier.ts';
 import { sentDirectories } from '../../../src/main/orchestration/leader/volumes/sent-directories.ts';
 import type { Env } from '../../../src/shared/kit/env.ts';
 import type { Task } from '../../../src/shared/wire/gen/objects.ts';
@@ -240,7 +241,8 @@ export class SimulatedLeader {
     const early = { placement, allocation: allocation.drafts, limits: FEW_DRAFTS };
     const controllers = controllersOf(leading, work, undefined, early);
     const sent = this.#nodeVolumes ? [sentDirectories(leading, this.#nodeVolumes)] : [];
-    const all = [...controllers, ...sent, allocation, placement, nodes];
+    const files = this.inventory ? [fileCopier(leading, this.inventory)] : [];
+    const all = [...controllers, ...sent, ...files, allocation, placement, nodes];
     loop.start(
       all.map((controller) => watchedController(controller, this.#onCreate)),
       this.jobs({ ...leading, signal: loop.signal }),

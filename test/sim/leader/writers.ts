@@ -44,6 +44,7 @@ const RIGHTS: Readonly<Record<string, Rights>> = {
   'volume moves': {},
   'bind mounts': {},
   'sent directories': { task: ['desiredState'] },
+  'changed files': {},
   'anonymous volumes': {},
   constraints: { takes: (from, to) => from >= ASSIGNED && to === REJECTED },
   groups: { takes: (from, to) => from >= ASSIGNED && to === REJECTED },

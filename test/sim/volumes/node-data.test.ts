@@ -44,6 +44,8 @@ import { mountsOf } from '../../../src/shared/model/tasks/docker-socket.ts';
 import { anonymousRecords } from '../../../src/main/workloads/volumes/node-data/anonymous-records.ts';
 import { adopt as adoptVolume, reset } from '../../../src/main/workloads/volumes/operations.ts';
 import { failoverGroupOf, groupOf } from '../../../src/main/workloads/volumes/moves/groups.ts';
+import type { VolumeInventory } from '../../../src/main/workloads/volumes/inventory.ts';
+import { FilePart } from '../../../src/shared/wire/gen/volumes.ts';
 
 const { ACTIVE, DRAIN, PAUSE } = NodeSpecAvailability;
 
@@ -84,9 +86,14 @@ function specOf(name: string, options: Options): ServiceSpec {
   });
 }
 
-async function open(historyLimit = 5) {
+async function open(historyLimit = 5, inventory?: VolumeInventory) {
   const world = new World(1n, undefined, EPOCH_MS);
   const cluster = new VolumeCluster(world, alone(world), 3);
+  if (inventory !== undefined) {
+    cluster.stage.leader().inventory = inventory;
+    for (const engine of cluster.engines)
+      engine.plugins = [{ type: FACTS.mounts, name: 'file-copies' }];
+  }
   await cluster.open(historyLimit);
   const pass = (seconds: number) => world.pass(seconds * 1000);
   const store = async (name: string, options: Options = {}) => {
@@ -373,8 +380,8 @@ const DATA = {
 };
 
 /** A service that has changed its sent file. */
-async function withChangedFile(options: Options, isChanged = true) {
-  const opened = await open();
+async function withChangedFile(options: Options, isChanged = true, inventory?: VolumeInventory) {
+  const opened = await open(undefined, inventory);
   const { cluster, running } = opened;
   const secret = Secret.create({ id: 'f', spec: { annotations: { name: 'f' } } });
   await cluster.write((tx) => tx.secrets.create(secret));
@@ -478,6 +485,92 @@ test('[BIND15] a drain fails for a state file, and warns of another changed file
     findings({ drain: { nodeId: home } }),
     /^warning: .*without its changes to \.\/a\.conf.*$/,
   );
+});
+
+/** A service with a changed file that is no state file, on nodes that copy such files. */
+async function withCopiedFile(options: Options = {}) {
+  /** By node. A node's entry in `errors` is its answer to each order. */
+  const [files, errors] = [new Map<string, string>(), new Map<string, string>()];
+  const askForFile: VolumeInventory['askForFile'] = async (nodeId, order) => {
+    if (errors.has(nodeId)) return errors.get(nodeId);
+    if ('writeFile' in order) files.set(nodeId, Buffer.from(order.writeFile.data).toString());
+    const text = files.get(nodeId);
+    return text === undefined
+      ? undefined
+      : FilePart.create({ path: '/state/f', data: Buffer.from(text), isLast: true });
+  };
+  const spec = { mounts: [], file: 'rw:./db.json', ...options };
+  const opened = await withChangedFile(spec, true, { holders: () => [], askForFile });
+  files.set(opened.home, 'ana');
+  /** What each task has found at its start. */
+  const found: string[] = [];
+  opened.cluster.onStart = ({ id }) => void found.push(files.get(id) ?? 'sent');
+  const recorded = (): string[] =>
+    opened.cluster.stage.store
+      .view((view) => serviceMountsRecords.all(view))
+      .flatMap(({ value }) => value.changedFiles.map(({ nodeId }) => nodeId));
+  return { ...opened, files, errors, found, recorded };
+}
+
+for (const [kind, labels] of Object.entries({
+  plain: {},
+  routed: { 'com.skein.route.0': 'shop.test', 'com.skein.update-defaults': 'routed' },
+})) {
+  test(`[BIND34] a drain copies the changed file of a ${kind} service with its last writes, also back`, async () => {
+    const { cluster, set, pass, where, running, findings, home, files, found, recorded } =
+      await withCopiedFile({ labels });
+    assert.equal(findings({ drain: { nodeId: home } }), '');
+    running().engine.stopMs = 8000;
+    await cluster.setNode(home, { availability: DRAIN });
+    await pass(5);
+    files.set(home, 'ana, bo');
+    await pass(20);
+    assert.deepEqual([found, recorded()], [['ana, bo'], where()]);
+    files.set(running().engine.id, 'ana, bo, cy');
+    await set(home, ACTIVE);
+    for (const { id } of cluster.engines.filter(
+      (each) => each.id !== home && each.id !== where()[0],
+    ))
+      await set(id, PAUSE);
+    await set(running().engine.id, DRAIN);
+    assert.deepEqual([found.at(-1), where(), recorded()], ['ana, bo, cy', [home], [home]]);
+  });
+}
+
+test('[BIND34] with start-first, the file is copied while the old task runs', async () => {
+  const options = { update: { order: UpdateConfigUpdateOrder.START_FIRST } };
+  const { deploy, set, home, found } = await withCopiedFile(options);
+  await deploy('db', { ...options, mounts: [], file: 'rw:./db.json', image: 'next' });
+  await set(home, DRAIN);
+  assert.deepEqual(found, ['ana', 'ana']);
+});
+
+test('[BIND34] a task waits while its file cannot be copied, also under a new leader', async () => {
+  const { cluster, set, pass, home, errors, errorOf, found } = await withCopiedFile();
+  errors.set(home, 'the node is not connected');
+  await set(home, DRAIN);
+  assert.deepEqual(found, []);
+  assert.match(errorOf(), /^waiting for file \.\/db\.json, which is being copied from .*=unpinned/);
+  cluster.stage.begin();
+  await pass(10);
+  errors.clear();
+  await pass(20);
+  assert.deepEqual(found, ['ana']);
+});
+
+test('[BIND35] no task waits for a file whose node is down, and the file stays on record', async () => {
+  const { running, pass, home, errors, found, recorded } = await withCopiedFile();
+  errors.set(home, 'the node is down');
+  running().engine.isCutOff = true;
+  await pass(120);
+  assert.deepEqual([found, recorded()], [['sent'], [home]]);
+});
+
+test('[BIND35] no task waits for a file that was deleted from its node', async () => {
+  const { set, home, files, found, recorded } = await withCopiedFile();
+  files.clear();
+  await set(home, DRAIN);
+  assert.deepEqual([found, recorded()], [['sent'], []]);
 });
 
 /** A service whose image declares a volume, on Skein's workers. */

@@ -25,6 +25,7 @@ import { runs } from './runs/runs.ts';
 import { releases } from '../../workloads/releases/controller.ts';
 import { replacedSpecs } from '../../workloads/releases/replaced.ts';
 import { canTake } from './volume-moves/targets.ts';
+import { fileCopier } from './volumes/file-copier.ts';
 import { followGroups } from './volumes/follow-groups.ts';
 import { sentDirectories } from './volumes/sent-directories.ts';
 import { anonymousVolumesLeftBehind } from './volumes/left-anonymous.ts';
@@ -80,6 +81,7 @@ export function managerControllers(leading: Leading, outside: Outside): ManagerC
   const all = [
     ...controllersOf(leading, outside.volumeWork, outside.nodeCalls, early),
     sentDirectories(leading, outside.inventory),
+    fileCopier(leading, outside.inventory),
     new Certificates(leading, outside.signer),
     new RootRotations(leading),
     new ShorterLives(leading),

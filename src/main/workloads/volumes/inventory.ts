@@ -1,7 +1,7 @@
 /** What the leader knows of the volumes that nodes have. Docker Engines do not report theirs. */
 import type { PlannedArchive, SentChanges } from '../../../shared/wire/gen/consequences.ts';
 import type { VolumeStorage } from '../../../shared/wire/gen/volume_records.ts';
-import type { ForeignContainer } from '../../../shared/wire/gen/volumes.ts';
+import type { FilePart, ForeignContainer } from '../../../shared/wire/gen/volumes.ts';
 import type { PathSurvey } from './node-data/path-survey.ts';
 
 /** Where a node has reported a volume; UNCHANGED if it has not. */
@@ -30,6 +30,11 @@ export type VolumeInventory = {
   readonly paths?: PathSurvey;
   /** Asks a node what an archive would change. Resolves with the cause if it cannot say. */
   readonly preview?: (nodeId: string, archive: PlannedArchive) => Promise<SentChanges | string>;
+  /** Has a node read or write a part of a changed file. Resolves with the cause if it fails, and undefined if the file is gone. */
+  readonly askForFile?: (
+    nodeId: string,
+    order: { readonly readFile: FilePart } | { readonly writeFile: FilePart },
+  ) => Promise<FilePart | string | undefined>;
 };
 
 export const NO_INVENTORY: VolumeInventory = { holders: () => [] };

@@ -213,6 +213,11 @@ export class NodeVolumes implements VolumeInventory {
     return error || (changes ?? SentChanges.create());
   }
 
+  readonly askForFile: NonNullable<VolumeInventory['askForFile']> = async (nodeId, order) => {
+    const { error, file } = await this.#order(nodeId, order);
+    return error || file;
+  };
+
   /**
    * A host or engine that has just failed is not yet marked as down, so the node is asked.
    * @throws RpcError unless a node on this host can take the tasks that an adoption stops elsewhere

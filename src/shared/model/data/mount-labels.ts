@@ -87,10 +87,11 @@ export function keptVersionsOf(spec: TaskSpec): readonly KeptVersion[] {
  * - `options`: it applies the labels `tmpfs` and `relabel`.
  * - `paths`: it sees its engine's file system, so it can examine paths.
  * - `files`: it also runs as root, so it applies the label `file` in full.
+ * - `file-copies`: it can give a changed file to the leader, and take one.
  * - `previews`: it can say what a sent archive would change in a volume.
  * - `selinux`: its host enforces SELinux on containers.
  */
-export type MountAbility = 'options' | 'paths' | 'files' | 'previews' | 'selinux';
+export type MountAbility = 'options' | 'paths' | 'files' | 'file-copies' | 'previews' | 'selinux';
 
 export const hasMountAbility = (node: Pick<Node, 'description'>, ability: MountAbility): boolean =>
   hasFact(node, FACTS.mounts, ability);

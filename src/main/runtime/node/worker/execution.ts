@@ -165,7 +165,7 @@ export class WorkerExecution {
       onStatuses: (updates) => monitor.beforeReport(updates),
       onNode: (node) => monitor.onNode(node),
     });
-    const volumes = (this.volumes = new VolumeAgent(controllers.volumes, log));
+    const volumes = (this.volumes = new VolumeAgent(controllers.volumes, log, this.#keptDir));
     await components.start({
       name: 'volumes',
       follow: (channel, signal) => volumes.follow(channel, signal),

@@ -18,6 +18,8 @@ import {
   staysWith,
   waysToUntie,
 } from '../node-data/file-copies.ts';
+import { copiesFiles, followsTask } from '../node-data/file-moves.ts';
+import { isAvailable } from '../../../../shared/model/nodes/node-status.ts';
 
 const left = (name: string, { file }: FileTie, text: string): Finding =>
   warning('left-behind', name, file.target, text);
@@ -64,7 +66,13 @@ export function* leftFiles(
       const stays = staysWith(view, spec, file);
       if (stays && isDrained && (isUsed || nodeIds.length === 0))
         yield* stranded(view, name, tie, drain.leaveVolumes);
-      if (!stays && isUsed && (isDrained || moving.has(id)))
+      // A replica that joins another on its node uses the copy that is there.
+      const isCopied =
+        followsTask(view, spec, file) &&
+        copiesFiles(view.nodes.get(copy.nodeId)) &&
+        [...view.nodes.all()].filter(isAvailable).every(copiesFiles) &&
+        nodeIds.every((nodeId) => nodeId === copy.nodeId);
+      if (!stays && !isCopied && isUsed && (isDrained || moving.has(id)))
         yield left(
           name,
           tie,

@@ -73,7 +73,7 @@ async function mockEngine(t: TestContext, Labels = {}) {
     for (const watcher of watchers) watcher.write('{}\n');
   };
   return {
-    agent: new VolumeAgent(volumes, silentLog),
+    agent: new VolumeAgent(volumes, silentLog, '/files'),
     add,
     unmark: (name: string) => rmSync(join(root, name, MARKER_FILE)),
     names: () => readdirSync(root),
@@ -163,7 +163,7 @@ test('[VAPI23] adopt refuses a ready node whose Docker Engine has just frozen', 
     await once(signal, 'abort');
     throw new Error('aborted');
   });
-  void new VolumeAgent(frozen, silentLog).follow(channel, t.signal);
+  void new VolumeAgent(frozen, silentLog, '/files').follow(channel, t.signal);
   await until('the engine is named as the cause', 30_000, async () => {
     const adoption = channel.service('Mounts').AdoptDirectory({ nodeId: 'manager', path: '/srv' });
     await assert.rejects(adoption, /its Docker Engine does not answer/);

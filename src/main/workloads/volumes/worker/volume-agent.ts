@@ -12,6 +12,7 @@ import type { Log } from '../../../log.ts';
 import type { Channel } from '../../../cluster/rpc/client.ts';
 import type { ServiceClient } from '../../../../shared/rpc/service.ts';
 import { Code, RpcError } from '../../../../shared/rpc/errors.ts';
+import { readPart, writePart } from './file-parts.ts';
 import type { ThreadVolumes } from './thread-volumes.ts';
 
 type Leader = ServiceClient<'NodeVolumes'>;
@@ -26,10 +27,12 @@ const ENGINE_TIMEOUT_MS = 5000;
 export class VolumeAgent {
   readonly #volumes: ThreadVolumes;
   readonly #log: Log;
+  readonly #keptDir: string;
   readonly #examiner = new PathExaminer();
   #leader: Leader | undefined;
 
-  constructor(volumes: ThreadVolumes, log: Log) {
+  constructor(volumes: ThreadVolumes, log: Log, keptDir: string) {
+    this.#keptDir = keptDir;
     this.#volumes = volumes;
     this.#log = log;
   }
@@ -122,10 +125,12 @@ export class VolumeAgent {
   }
 
   async #carryOut(
-    { name, recordId, paths, archive, needsEngine }: VolumeOrder,
+    { name, recordId, paths, archive, needsEngine, readFile, writeFile }: VolumeOrder,
     signal: AbortSignal,
   ): Promise<Partial<CompleteVolumeOrderRequest>> {
     if (needsEngine) await this.#requireEngine();
+    if (readFile !== undefined) return { file: await readPart(this.#keptDir, readFile) };
+    if (writeFile !== undefined) return { file: await writePart(this.#keptDir, writeFile) };
     if (paths.length > 0) return { pathStates: await this.#examiner.examine(paths) };
     if (archive !== undefined)
       return { changes: (await this.#volumes.ask({ op: 'preview', archive }, signal)).changes };
