@@ -194,6 +194,16 @@ test('[CHG16] a read-only directory follows a new build, but a missing build is 
   await assert.rejects(deploy({}), /dangerous/);
 });
 
+test('[REM14] the first mount of a directory inside an earlier volume is dangerous, unlike that of a file', async (t) => {
+  const { deploy } = (await open(t)).checkout({ 'd/up/a': '1', 'd/conf': '1' });
+  const web = { volumes: ['./d:/d'] };
+  const beside = (mount: string) => deploy(web, {}, { proxy: { image: 'b', volumes: [mount] } });
+  await deploy(web);
+  for (const mount of ['./d/up:/up', './d/up:/up:ro'])
+    await assert.rejects(beside(mount), /dangerous/);
+  await beside('./d/conf:/conf:ro');
+});
+
 test('[CHG32] a stack that is deployed again names the file that it had written', async (t) => {
   const { checkout, store } = await open(t);
   const changedFiles = [

@@ -1,6 +1,6 @@
 /** Decides what becomes of a stack's relative bind mounts, whose sources the nodes do not have (REM4 to REM8, REM12 to REM14). */
 import type { Cluster } from '../../../shared/client/cluster.ts';
-import type { Finding } from '../../../shared/client/consequences/facts.ts';
+import { type Finding, warning } from '../../../shared/client/consequences/facts.ts';
 import { pathsIn, sentFileDetails } from '../../../shared/client/consequences/sent-files.ts';
 import {
   limitsOfCaller,
@@ -103,6 +103,7 @@ export async function planBinds<T extends Written>(
     const warning = notComparedWarning('the contents of these sent files', names);
     binds.warnings.push(`${warning}. The plan may list them as changed or unchanged`);
   }
+  binds.checkNesting(sources);
   const replaced = { ...written, services: services.map((spec) => binds.replaceIn(spec)) };
   const { settings, coverage } = written.stackPolicy ?? {};
   const inheritsCopies = settings?.copies !== undefined || coverage?.expendable === true;
@@ -122,7 +123,7 @@ export async function planBinds<T extends Written>(
       mountOptions: [...(written.mountOptions ?? []), ...binds.mountOptions],
       sentFileDangers: binds.dangers,
     },
-    warnings: [...binds.warnings, ...binds.nestingWarnings(sources)],
+    warnings: binds.warnings,
     describe: (changes) => binds.describe(changes),
   };
 }
@@ -158,6 +159,7 @@ class Binds {
   readonly #replacements = new Map<Mount, Replacement>();
   readonly #decisions: Decision[] = [];
   readonly #asVolume = new Set<BindSource>();
+  readonly #singles = new Set<BindSource>();
 
   constructor(stored: StoredBinds, project: LocalProject) {
     this.#project = project;
@@ -175,6 +177,7 @@ class Binds {
     try {
       const kind = kindOf(source.path, source.name);
       if (kind !== 'content') single = await SingleFile.of(source, kind === 'file', this.#stored);
+      if (single !== undefined) this.#singles.add(source);
       if (single === undefined) await this.#decideDirectory(source, kind);
       else if (isRemote && this.#keepsData(source)) {
         this.#send(source, 'file', single);
@@ -362,19 +365,28 @@ class Binds {
   }
 
   /** On one host, a mount of a directory also shows what is written to the directories inside it. */
-  nestingWarnings(sources: readonly BindSource[]): readonly string[] {
+  checkNesting(sources: readonly BindSource[]): void {
+    const isNew = (source: BindSource): boolean =>
+      !this.#stored.hasVolume(source) &&
+      source.uses.every((use) => this.#stored.sentCount(use) === 0 && !this.#stored.mountAt(use));
     const isSeparate = (inner: BindSource, outer: BindSource): boolean =>
       inner !== outer &&
       isWithin(inner.path, outer.path) &&
       [inner, outer].some((each) => this.#asVolume.has(each)) &&
       !outer.uses.every((use) => isCovered(use, inner.path.slice(outer.path.length)));
-    return sources.flatMap((outer) => {
-      const inner = sources.flatMap((each) => (isSeparate(each, outer) ? each.name : []));
-      return inner.length === 0
-        ? []
-        : `${namesText(inner)} and ${outer.name} are separate in the cluster, so a service that mounts one does ` +
-            'not see what is written to the other. To share data, mount the same path in both services';
-    });
+    for (const outer of sources) {
+      const inner = sources.filter((each) => isSeparate(each, outer));
+      if (inner.length === 0) continue;
+      const text =
+        `${namesText(inner.map(({ name }) => name))} and ${outer.name} are separate in the cluster, so a service that mounts one does ` +
+        'not see what is written to the other. To share data, mount the same path in both services';
+      const isIntroduced = inner.some(
+        (each) => !this.#singles.has(each) && (isNew(each) || isNew(outer)),
+      );
+      if (isIntroduced)
+        this.dangers.push(warning('replaced', outer.uses[0]?.service ?? '', '', text));
+      else this.warnings.push(text);
+    }
   }
 
   replaceIn(spec: ServiceSpec): ServiceSpec {

@@ -40,9 +40,9 @@ export function* jobAway(update: Update): Iterable<Finding> {
   for (const use of after.uses) {
     const text = awayText(update, after, use);
     if (text === undefined || known.includes(text)) continue;
-    const isEmpty =
-      homeOf(facts, after, use) === undefined && !facts.keysOfVolume(use.name, after.spec)?.length;
+    const hasHome = homeOf(facts, after, use) !== undefined;
+    const isEmpty = !hasHome && !facts.keysOfVolume(use.name, after.spec)?.length;
     const severity = isEmpty && refusesEmptyVolume(update) ? 'refusal' : 'warning';
-    yield { ...warning('left-behind', after.name, use.name, text), severity };
+    yield { ...warning('left-behind', after.name, use.name, text), severity, dangerous: hasHome };
   }
 }

@@ -1,4 +1,5 @@
 /** Data that stays on a node while a changed service runs, or may run, without it. */
+import { hasComposeDefaults } from '../../model/compose-defaults.ts';
 import {
   hasSeveralWriters,
   keepsReplicasApart,
@@ -101,7 +102,16 @@ function* split(update: Update): Iterable<Finding> {
       home !== undefined ||
       before?.uses.some(({ key }) => key === use.key) === true ||
       facts.keysOfVolume(use.name, after.spec)?.includes(use.name) === true;
-    if (!hasData) continue;
+    if (!hasData) {
+      // Under Compose they would share it.
+      const isCompose = hasComposeDefaults(after.spec.annotations);
+      if (use.kind !== 'volume' || !isCompose || !keepsReplicasApart(after.spec)) continue;
+      const text =
+        `the replicas of service ${after.name} get a separate ${dataText(use)} on each node. To give them the same data, ` +
+        `${splitFix(update, home)}. If each node should have its own, set "x-skein.mode: per-node" on the volume`;
+      yield { ...left(update, use, text), dangerous: true };
+      continue;
+    }
     const who =
       before === undefined &&
       home?.volume?.record?.users.some(({ service }) => service === after.name) !== true
@@ -110,7 +120,7 @@ function* split(update: Update): Iterable<Finding> {
     const text =
       `${who} of service ${after.name} stays with the data of ${dataText(use)}${home ? ` on node ${home.hostname}` : ''}; ` +
       `replicas on other nodes get a separate ${use.kind}. To give all replicas the same data, ${splitFix(update, home)}`;
-    yield left(update, use, text);
+    yield { ...left(update, use, text), dangerous: true };
   }
 }
 

@@ -131,7 +131,7 @@ const reserving = (gib: number, settings = {}) => ({
 });
 const RESERVATIONS = 'com.skein.data-group.reservations';
 
-test('[DATA24] a first deploy is refused if the constraints of a group exclude each other, and a later one is not', () =>
+test('[DATA24] a deploy is refused if it makes the constraints of a group exclude each other', () =>
   withNodes(async (cluster) => {
     const [db, job] = [reserving(1, on('a')), reserving(1, on('b'))];
     await assert.rejects(
@@ -140,7 +140,23 @@ test('[DATA24] a first deploy is refused if the constraints of a group exclude e
     );
     assert.deepEqual((await cluster.control.ListServices({})).services, []);
     await deploy(cluster, { db });
+    await assert.rejects(deploy(cluster, { db, job }), /must run on one node/);
+    await deploy(cluster, { db, job: reserving(1) });
+    await assert.rejects(deploy(cluster, { db, job }), /must run on one node/);
+  }));
+
+test('[DATA24] a group whose constraints exclude each other already can be deployed', () =>
+  withNodes(async (cluster, { store }) => {
+    const [db, job] = [reserving(1, on('a')), reserving(1, on('c'))];
     await deploy(cluster, { db, job });
+    const { node = assert.fail() } = await cluster.control.GetNode({ nodeId: 'b' });
+    await store.update((tx) =>
+      tx.nodes.update({
+        ...node,
+        description: node.description && { ...node.description, hostname: 'c' },
+      }),
+    );
+    await deploy(cluster, { db, job: { ...job, user: 'a' } });
   }));
 
 test('[DATA24] a first deploy is refused if no node has room for the group, beside other stacks', () =>

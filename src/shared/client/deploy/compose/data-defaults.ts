@@ -26,6 +26,7 @@ import {
 } from '../../../model/data/data.ts';
 import { constraintsOfAll } from '../../../model/data/stack-copies.ts';
 import { featureRefusal } from '../../../model/features.ts';
+import { constraintTest } from '../../../model/placement/constraints.ts';
 import { startedSpec } from '../../../model/stopped.ts';
 import { DOCKER_LABEL } from '../../../stack/labels.ts';
 import type { ServiceSpec } from '../../../wire/gen/specs.ts';
@@ -120,7 +121,20 @@ export class DataDefaults {
     }
     const isNew = (group: readonly ServiceSpec[]): boolean =>
       !isRollback && isNewGroup(group, draft);
-    for (const group of groups.filter(isNew))
+    // Services that are apart already have their separate data.
+    const wasTogether = (group: readonly ServiceSpec[]): boolean => {
+      const storedOf = (spec: ServiceSpec) => this.#stored.get(spec.annotations.name);
+      const stored = group.flatMap((spec) => storedOf(spec) ?? []);
+      return (
+        !isRollback &&
+        stored.length > 0 &&
+        group.every((spec) => getsComposeDefaults(spec, storedOf(spec), current.managers)) &&
+        connectedGroups(stored, usesOf).every((each) =>
+          current.nodes.some(constraintTest(constraintsOfAll(each))),
+        )
+      );
+    };
+    for (const group of groups.filter((each) => isNew(each) || wasTogether(each)))
       this.#refuse(group, whyConstraintsClash(group, draft));
     for (const group of units.filter(isNew)) {
       for (const { annotations } of group) this.#newGroups.set(annotations.name, group);
