@@ -87,6 +87,19 @@ async function askAs(token: Init<ApiToken>, change: Init<PlannedChange>): Promis
 
 const db = (volumes: string[], more = {}) => ({ image: 'db', volumes, ...more });
 const on = (hostname: string) => ({ placement: { constraints: [`node.hostname==${hostname}`] } });
+const spreadFile = (replicas: number, v = {}) => ({
+  services: {
+    web: db(['v:/v'], { deploy: { replicas, placement: { max_replicas_per_node: 1 } } }),
+  },
+  volumes: { v },
+});
+const jobFile = (placement = {}) => ({
+  services: {
+    db: db(['v:/v']),
+    job: db(['v:/v'], { deploy: { mode: 'replicated-job', replicas: 2, placement } }),
+  },
+  volumes: { v: {} },
+});
 
 describe('the check of a change', () => {
   useCluster();
@@ -301,33 +314,20 @@ describe('the check of a change', () => {
   });
 
   test('[CHG44] replicas that get a volume each are dangerous once, unless it is per-node', async () => {
-    const file = (replicas: number, v = {}) => ({
-      services: {
-        web: db(['v:/v'], { deploy: { replicas, placement: { max_replicas_per_node: 1 } } }),
-      },
-      volumes: { v },
-    });
-    await assert.rejects(deployFile(file(2)), /dangerous/);
-    await deployFile(file(1));
+    await assert.rejects(deployFile(spreadFile(2)), /dangerous/);
+    await deployFile(spreadFile(1));
     await runOn('s_web', ['node1']);
-    await assert.rejects(deployFile(file(2)), /dangerous/);
-    await deployFile(file(2), 's', '--yes');
-    await deployFile(file(3));
-    await deployFile(file(2, { 'x-skein': { mode: 'per-node' } }), 'cache');
+    await assert.rejects(deployFile(spreadFile(2)), /dangerous/);
+    await deployFile(spreadFile(2), 's', '--yes');
+    await deployFile(spreadFile(3));
+    await deployFile(spreadFile(2, { 'x-skein': { mode: 'per-node' } }), 'cache');
   });
 
   test('[CHG44] a job whose tasks get empty volumes is dangerous, but not one that shares the data', async () => {
-    const file = (placement = {}) => ({
-      services: {
-        db: db(['v:/v']),
-        job: db(['v:/v'], { deploy: { mode: 'replicated-job', replicas: 2, placement } }),
-      },
-      volumes: { v: {} },
-    });
-    await deployFile({ ...file(), services: { db: file().services.db } });
+    await deployFile({ ...jobFile(), services: { db: jobFile().services.db } });
     await runOn('s_db', ['node1']);
-    await assert.rejects(deployFile(file({ max_replicas_per_node: 1 })), /dangerous/);
-    await deployFile(file(), 's', '--dry-run');
+    await assert.rejects(deployFile(jobFile({ max_replicas_per_node: 1 })), /dangerous/);
+    await deployFile(jobFile(), 's', '--dry-run');
   });
 
   test('[CHG5] a token gets the results of its own stack, and an operator checks no spec', async () => {

@@ -545,6 +545,12 @@ test('[BIND34] with start-first, the file is copied while the old task runs', as
   assert.deepEqual(found, ['ana', 'ana']);
 });
 
+test('[BIND34] the file follows a task that new constraints send away', async () => {
+  const { deploy, where, other, found } = await withCopiedFile();
+  await deploy('db', { mounts: [], file: 'rw:./db.json', constraints: [`node.id==${other}`] });
+  assert.deepEqual([found, where()], [['ana'], [other]]);
+});
+
 test('[BIND34] a task waits while its file cannot be copied, also under a new leader', async () => {
   const { cluster, set, pass, home, errors, errorOf, found } = await withCopiedFile();
   errors.set(home, 'the node is not connected');

@@ -100,8 +100,8 @@ export async function planBinds<T extends Written>(
     (await limitsOfCaller(cluster)).onlyReads
   ) {
     const names = sources.filter(isReplaced).map(({ name }) => name);
-    const warning = notComparedWarning('the contents of these sent files', names);
-    binds.warnings.push(`${warning}. The plan may list them as changed or unchanged`);
+    const text = notComparedWarning('the contents of these sent files', names);
+    binds.warnings.push(`${text}. The plan may list them as changed or unchanged`);
   }
   binds.checkNesting(sources);
   const replaced = { ...written, services: services.map((spec) => binds.replaceIn(spec)) };

@@ -77,7 +77,13 @@ export function fileCopier(
       const written = writeFile && (yield* resultOf(askForFile(nodeId, { writeFile })));
       if (typeof written === 'string') return failed(written);
       if (part === undefined || part.isLast) {
-        yield (tx) => noteCopied(tx, { nodeId, serviceId, createdAtMs }, copy, written?.path, env);
+        yield (tx) =>
+          noteCopied(
+            tx,
+            { nodeId, serviceId, createdAtMs },
+            { source: copy, path: written?.path },
+            env,
+          );
         return undefined;
       }
       offset += part.data.length;
@@ -92,10 +98,9 @@ export function fileCopier(
     },
     onChanges(changes, enqueue) {
       for (const change of changes) {
-        if (change.kind === 'task' && isHeld(change.object)) {
-          for (const { secretId } of keptVersionsOf(change.object.shared().spec))
-            if (changed.has(secretId)) enqueue(secretId);
-        }
+        const isDue = change.kind === 'task' && isHeld(change.object);
+        const files = isDue ? keptVersionsOf(change.object.shared().spec) : [];
+        for (const { secretId } of files) if (changed.has(secretId)) enqueue(secretId);
         // A node that returns can give its files again.
         if (change.kind === 'node') for (const secretId of changed) enqueue(secretId);
         for (const { secretId } of serviceMountsRecords.of(change)?.value.changedFiles ?? []) {

@@ -18,8 +18,7 @@ import {
   staysWith,
   waysToUntie,
 } from '../node-data/file-copies.ts';
-import { copiesFiles, followsTask } from '../node-data/file-moves.ts';
-import { isAvailable } from '../../../../shared/model/nodes/node-status.ts';
+import { wouldFollow } from '../node-data/file-moves.ts';
 
 const left = (name: string, { file }: FileTie, text: string): Finding =>
   warning('left-behind', name, file.target, text);
@@ -68,10 +67,7 @@ export function* leftFiles(
         yield* stranded(view, name, tie, drain.leaveVolumes);
       // A replica that joins another on its node uses the copy that is there.
       const isCopied =
-        followsTask(view, spec, file) &&
-        copiesFiles(view.nodes.get(copy.nodeId)) &&
-        [...view.nodes.all()].filter(isAvailable).every(copiesFiles) &&
-        nodeIds.every((nodeId) => nodeId === copy.nodeId);
+        wouldFollow(view, spec, tie) && nodeIds.every((nodeId) => nodeId === copy.nodeId);
       if (!stays && !isCopied && isUsed && (isDrained || moving.has(id)))
         yield left(
           name,

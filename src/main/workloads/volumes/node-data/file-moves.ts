@@ -1,4 +1,6 @@
 /** Which changed files follow their task to another node (BIND34). */
+import type { Env } from '../../../../shared/kit/env.ts';
+import { isAvailable } from '../../../../shared/model/nodes/node-status.ts';
 import { concurrencyOf } from '../../../../shared/model/data/data-sharing.ts';
 import {
   hasMountAbility,
@@ -21,14 +23,20 @@ import { changedCopiesOf, type FileTie, staysWith } from './file-copies.ts';
 import { mountsRecordOf, serviceMountsRecords, updateMountsRecord } from './stored.ts';
 
 /** No task waits for the file of a node that has failed, so that a failover goes ahead. */
-export const copiesFiles = (node: Node | undefined): boolean =>
+const copiesFiles = (node: Node | undefined): boolean =>
   node !== undefined && hasMountAbility(node, 'file-copies') && !isNodeOrEngineDown(node);
 
-export const followsTask = (view: View, spec: ServiceSpec, file: KeptVersion): boolean =>
+const followsTask = (view: View, spec: ServiceSpec, file: KeptVersion): boolean =>
   file.writes &&
   spec.mode?.case === 'replicated' &&
   bindModeOf(spec) !== 'unpinned' &&
   !staysWith(view, spec, file);
+
+/** Whether the copy would follow a task to whichever node it gets. */
+export const wouldFollow = (view: View, spec: ServiceSpec, { file, copy }: FileTie): boolean =>
+  followsTask(view, spec, file) &&
+  copiesFiles(view.nodes.get(copy.nodeId)) &&
+  [...view.nodes.all()].filter(isAvailable).every(copiesFiles);
 
 /** The tasks of all services that mount this version of a file. */
 export const tasksWithFile = (view: View, secretId: string): readonly TaskRow[] => {
@@ -70,16 +78,15 @@ export const awaitedFileOf = (view: View, row: TaskRow): FileTie | undefined =>
 export function noteCopied(
   tx: Transaction,
   row: Pick<TaskRow, 'nodeId' | 'serviceId' | 'createdAtMs'>,
-  source: FileCopy,
-  path: string | undefined,
-  { nowMs, newId }: { readonly nowMs: () => number; readonly newId: () => string },
+  { source, path }: { readonly source: FileCopy; readonly path: string | undefined },
+  { nowMs, newId }: Pick<Env, 'nowMs' | 'newId'>,
 ): void {
   const isOn = (copy: FileCopy, nodeId: string): boolean =>
     copy.secretId === source.secretId && copy.nodeId === nodeId;
+  const stays = (other: TaskRow): boolean => other.nodeId === source.nodeId && isWanted(other);
   const needsSource = (serviceId: string): boolean => {
     const spec = tx.services.get(serviceId)?.spec;
     if (spec === undefined || path === undefined) return false;
-    const stays = (other: TaskRow): boolean => other.nodeId === source.nodeId && isWanted(other);
     return (
       concurrencyOf(spec) > 1 ||
       (serviceId !== row.serviceId && tx.tasks.byService(serviceId).some(stays))
