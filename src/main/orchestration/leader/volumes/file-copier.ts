@@ -14,12 +14,9 @@ import {
 import type { TaskRow, View } from '../../../cluster/store/view.ts';
 import type { VolumeInventory } from '../../../workloads/volumes/inventory.ts';
 import type { FileTie } from '../../../workloads/volumes/node-data/file-copies.ts';
-import {
-  awaitedCopyOf,
-  noteCopied,
-  tasksWithFile,
-} from '../../../workloads/volumes/node-data/file-moves.ts';
+import { noteCopied } from '../../../workloads/volumes/node-data/file-moves.ts';
 import { serviceMountsRecords } from '../../../workloads/volumes/node-data/stored.ts';
+import { awaitedCopyOf, tasksWithFile } from './awaited-files.ts';
 import { mayRun } from './stopping-writers.ts';
 
 const POLL_MS = 500;
