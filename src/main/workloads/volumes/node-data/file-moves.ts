@@ -12,7 +12,7 @@ import type { Node } from '../../../../shared/wire/gen/objects.ts';
 import type { ServiceSpec } from '../../../../shared/wire/gen/specs.ts';
 import type { Transaction } from '../../../cluster/store/transaction.ts';
 import type { TaskRow, View } from '../../../cluster/store/view.ts';
-import { type FileTie, staysWith } from './file-copies.ts';
+import { changedCopiesOf, type FileTie, reachableCopiesOf, staysWith } from './file-copies.ts';
 import { mountsRecordOf, serviceMountsRecords, updateMountsRecord } from './stored.ts';
 
 /** No task waits for the file of a node that has failed, so that a failover goes ahead. */
@@ -30,6 +30,15 @@ export const wouldFollow = (view: View, spec: ServiceSpec, { file, copy }: FileT
   followsTask(view, spec, file) &&
   copiesFiles(view.nodes.get(copy.nodeId)) &&
   [...view.nodes.all()].filter(isAvailable).every(copiesFiles);
+
+/** The newest copy that a task of this spec would get, on its own node or from another. */
+export const usableCopyOf = (
+  view: View,
+  spec: ServiceSpec,
+  file: KeptVersion,
+): FileCopy | undefined =>
+  reachableCopiesOf(view, spec, file).at(-1) ??
+  changedCopiesOf(view, file).findLast((copy) => wouldFollow(view, spec, { file, copy }));
 
 /**
  * Records that a copy has come to the task's node. The source stays on record for the services that may still need it.
