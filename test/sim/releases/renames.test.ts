@@ -58,3 +58,24 @@ test('[RLS35] a successor that crashes late without ever listening gets no clien
   assert.deepEqual([shop.running, shop.nodes.service('shop_api')?.id], [['api:1', 'web:1'], id]);
   assert.match(String(shop.history), /rolled back/);
 });
+
+test('[SVC133] an undo starts clients that still name a database which was renamed and upgraded', async () => {
+  const client = (tag: string, needs: object): object => ({
+    ...api(tag),
+    depends_on: needs,
+    deploy: { update_config: { order: 'stop-first' } },
+  });
+  const db = (tag: string) => ({ image: `db:${tag}`, restart: 'always', volumes: ['data:/data'] });
+  const shop = await Shop.open({ api: client('1', ['db']), db: db('1') });
+  const renamed = { web: web('1'), postgres: db('2') };
+  const job = { image: 'job:crash', depends_on: ['postgres'] };
+  const needs = { job: { condition: 'service_completed_successfully' } };
+  const first = await shop.deploy({ ...renamed, job, api: client('2', needs) }, { prune: true });
+  assert.match(first, /shop_postgres keeps its new image/);
+  await shop.settle();
+  assert.equal(shop.nodes.service('shop_db'), undefined);
+  const second = { ...renamed, api: client('crash', ['postgres']) };
+  assert.match(await shop.deploy(second, { prune: true }), /^rolled-back: /);
+  await shop.settle();
+  assert.deepEqual(shop.running, ['api:1', 'db:2', 'web:1']);
+});
