@@ -1,4 +1,4 @@
-/** Which routes answer before a change. Only on those does a later 5xx fail the change (EDG64). */
+/** Which routes answer before a change. A later 5xx does not fail the change on those that were new or failing (EDG64). */
 import { awaitedPorts } from '../../model/readiness.ts';
 import { millisOf } from '../../model/time.ts';
 import { Code, hasCode } from '../../rpc/errors.ts';
@@ -11,16 +11,13 @@ import { isGone } from '../outage.ts';
 /** For how long a repeated command may roll back what an earlier one has changed. */
 const REPEAT_MS = 3_600_000;
 
-/** No entry node answers, the service is gone, or the leader does not offer the call. */
-const NO_BASELINE = [
-  Code.FAILED_PRECONDITION,
-  Code.NOT_FOUND,
-  Code.UNIMPLEMENTED,
-  Code.PERMISSION_DENIED,
-];
+/** The service is gone, or the leader does not offer the call. */
+const NO_BASELINE = [Code.NOT_FOUND, Code.UNIMPLEMENTED, Code.PERMISSION_DENIED];
 
 export type RouteBaseline = {
   readonly answered: readonly AnsweredRoute[];
+  /** No entry node could check the routes, so any of them may have answered (EDG100). */
+  readonly isUnknown?: boolean;
   /** The change is a rollback that the user asked for, so it is never undone. */
   readonly isRollback: boolean;
   /** When it was taken. Visitors' requests that failed before do not count. */
@@ -59,10 +56,15 @@ function inherited(
   });
 }
 
-async function answeredNow({ edge }: Cluster, service: Service): Promise<AnsweredRoute[]> {
+/** Undefined if no entry node is up, or none answers. */
+async function answeredNow(
+  { edge }: Cluster,
+  service: Service,
+): Promise<AnsweredRoute[] | undefined> {
   const { id: serviceId, specVersion } = service;
   try {
     const { checks } = await edge.ListRouteChecks({ serviceId });
+    if (checks.length === 0) return undefined;
     return checks
       .filter(({ status }) => status < 500)
       .map(({ route }) => ({
@@ -72,7 +74,9 @@ async function answeredNow({ edge }: Cluster, service: Service): Promise<Answere
         earlier: false,
       }));
   } catch (error) {
-    if (isGone(error) || !NO_BASELINE.some((code) => hasCode(error, code))) throw error;
+    if (isGone(error)) throw error;
+    if (hasCode(error, Code.FAILED_PRECONDITION)) return undefined;
+    if (!NO_BASELINE.some((code) => hasCode(error, code))) throw error;
     // The check after the change still warns of a 5xx.
     return [];
   }
@@ -97,13 +101,14 @@ export async function withRouteBaselines<T extends { readonly id: string }>(
   );
   const found = routed.map(async (service) => {
     const now = running.has(service.id) ? await answeredNow(cluster, service) : [];
-    return [...now, ...inherited(service, releases, now, clock.nowMs())];
+    const answered = [...(now ?? []), ...inherited(service, releases, now ?? [], clock.nowMs())];
+    return [service.id, { answered, isUnknown: now === undefined }] as const;
   });
-  const byService = Map.groupBy((await Promise.all(found)).flat(), ({ serviceId }) => serviceId);
+  const byService = new Map(await Promise.all(found));
   return targets.map((target) => {
-    const answered = byService.get(target.id);
-    return answered === undefined
-      ? target
-      : { ...target, baseline: { answered, isRollback, sinceMs: clock.nowMs() } };
+    const seen = byService.get(target.id);
+    return seen !== undefined && (seen.isUnknown || seen.answered.length > 0)
+      ? { ...target, baseline: { ...seen, isRollback, sinceMs: clock.nowMs() } }
+      : target;
   });
 }
