@@ -180,6 +180,7 @@ export class Cluster {
         'alert',
         'add',
         'pager',
+        '--type=json',
         '--heartbeat=10s',
         `--url-file=${this.write('pager', this.#webhook.url('/pager'))}`,
       ),

@@ -18,13 +18,15 @@ export const chainWarning = (chainPem: string): string =>
     ? 'Warning: the file has no intermediate certificate, so only clients that trust its issuer directly will accept it; add the full chain, such as fullchain.pem\n'
     : '';
 
+/** Why heartbeats are refused without a type (ALR98). */
+export const UNTYPED_HEARTBEAT =
+  'without a type, problems go to the same URL as heartbeats, and a monitor would count them as successes';
+
 export function heartbeatWarning(type: string, heartbeatMs: number | undefined): string {
-  if (heartbeatMs === undefined || type === 'monitor') return '';
-  const harm =
-    type === 'json' || heartbeatMs >= HOUR_MS
-      ? 'this alert posts its problems to the same URL as its heartbeats. A monitor such as healthchecks.io counts each as a success, and reports a recovery during an outage'
-      : `this heartbeat posts ${Math.round((24 * HOUR_MS) / heartbeatMs)} messages a day to ${type}. They can bury real alerts, or use up a quota and block them`;
-  return `warning: ${harm}; for heartbeats alone, use the type monitor\n`;
+  if (heartbeatMs === undefined || heartbeatMs >= HOUR_MS) return '';
+  if (type === 'monitor' || type === 'json') return '';
+  const count = Math.round((24 * HOUR_MS) / heartbeatMs);
+  return `warning: this heartbeat posts ${count} messages a day to ${type}. They can bury real alerts, or use up a quota and block them; for heartbeats alone, use the type monitor\n`;
 }
 
 export function targetWarnings({ target, warning, localTo }: CreateBackupTargetResponse): string {

@@ -131,7 +131,10 @@ async function showsFailures(site: Site): Promise<void> {
   webhook.respond = (response) => void response.writeHead(500).end(PRIVATE);
   const file = await site.urlFile(`${TEAM}/broken`);
   await site.skein('alert:add', `broken --url-file ${file} --format slack --heartbeat 1h`);
-  assert.match(site.stderr, /posts its problems to the same URL as its heartbeats/);
+  await assert.rejects(
+    site.skein('alert:add', `untyped --url-file ${file} --heartbeat 1m`),
+    /cannot add alert untyped: .*add --type monitor/,
+  );
   await site.skein(
     'alert:add',
     `often --url-file ${await site.urlFile('/often')} --type ntfy --heartbeat 1m`,
