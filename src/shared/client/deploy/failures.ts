@@ -88,8 +88,9 @@ function causeOf(failure: Failure): string {
   if (isOld) return 'old-tasks';
   const code = diagnosis?.code;
   if (code === 'requests-failing') return 'visitors';
-  if (service.baseline && (code === 'route-errors' || code === 'route-unreachable'))
-    return service.baseline.answered.every(({ earlier }) => earlier) ? 'old-errors' : 'new-errors';
+  const answered = service.baseline?.answered ?? [];
+  if (code === 'route-errors' || (code === 'route-unreachable' && answered.length > 0))
+    return answered.every(({ earlier }) => earlier) ? 'old-errors' : 'new-errors';
   if (isLate(failure)) return causeOfTimeout(failure);
   const isOwn =
     code !== 'dependency-failed' && code !== 'update-superseded' && code !== 'not-serving';
