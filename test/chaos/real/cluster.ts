@@ -140,6 +140,7 @@ export class Cluster {
 
   async start(): Promise<void> {
     const webhookUrl = this.#webhook.url('/alerts');
+    const teamFile = this.write('webhook', webhookUrl);
     const first = this.host('h1');
     const skein = async (...args: readonly string[]): Promise<string> => {
       const { code, stdout, stderr } = await first.command(...args);
@@ -169,13 +170,7 @@ export class Cluster {
         join(this.options.work, 'vault'),
         `--passphrase-file=${passphrase}`,
       ),
-      skein(
-        'alert',
-        'add',
-        'team',
-        '--after=5s',
-        `--url-file=${this.write('webhook', webhookUrl)}`,
-      ),
+      skein('alert', 'add', 'team', '--after=5s', `--url-file=${teamFile}`),
       skein(
         'alert',
         'add',

@@ -59,13 +59,14 @@ test('[RLS35] a successor that crashes late without ever listening gets no clien
   assert.match(String(shop.history), /rolled back/);
 });
 
+const client = (tag: string, needs: object): object => ({
+  ...api(tag),
+  depends_on: needs,
+  deploy: { update_config: { order: 'stop-first' } },
+});
+const db = (tag: string) => ({ image: `db:${tag}`, restart: 'always', volumes: ['data:/data'] });
+
 test('[SVC133] an undo starts clients that still name a database which was renamed and upgraded', async () => {
-  const client = (tag: string, needs: object): object => ({
-    ...api(tag),
-    depends_on: needs,
-    deploy: { update_config: { order: 'stop-first' } },
-  });
-  const db = (tag: string) => ({ image: `db:${tag}`, restart: 'always', volumes: ['data:/data'] });
   const shop = await Shop.open({ api: client('1', ['db']), db: db('1') });
   const renamed = { web: web('1'), postgres: db('2') };
   const job = { image: 'job:crash', depends_on: ['postgres'] };
