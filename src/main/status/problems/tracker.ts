@@ -25,9 +25,10 @@
  *   absent --listed again--> open
  *   absent --for the hold time--> resolved, and the recovery is sent
  *
- * - The *delay* is two minutes by default. Unless an alert has a longer one, an outage or an urgent
- *   problem waits at most 30 s, and a loss not at all. An outage that only a deploy, drain or move
- *   causes has the ordinary delay. What becomes due within a short window shares one message.
+ * - The *delay* is two minutes by default. Unless an alert has a longer one, an outage or a problem
+ *   whose code is classed as urgent waits at most 30 s, and a loss of data is sent at once. An
+ *   outage that only a deploy, drain or move causes has the ordinary delay. What becomes due within
+ *   a short window shares one message.
  * - A symptom is named in its cause's message, and gets none of its own. When the cause ends, the
  *   symptom's delay begins again.
  * - An open problem is not sent again. An open outage is, if a further service or address goes

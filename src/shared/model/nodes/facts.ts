@@ -15,6 +15,10 @@
  * nothing to ask. Each change costs a raft write, so a fact holds a level, such as `low`, and not
  * a measurement.
  *
+ * A node also times its own faults. When its Docker Engine stops answering, it reports `engineDown`
+ * and the runtime `none`, which keeps new tasks away under any leader. After a grace period it
+ * reports `engineLost`, and the leader may replace its tasks. An election thus resets no timer.
+ *
  * A fault ends when its fact is absent. But a fact is also absent from a Docker Engine, which is
  * recognised by having no `Runtime`, and from a version that does not know it. A node that is down
  * keeps its last facts, which may be out of date.

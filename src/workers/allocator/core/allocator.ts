@@ -18,7 +18,7 @@
  *
  *   request --all of it is free--> holder --its task ends, or it is removed--> released
  *      |                             ^
- *      '--> waiter --it is released--'
+ *      '--> waiter --all becomes free'
  *
  * A request is all or nothing. A task gets an address on each of its networks, or none. A changed
  * service keeps its old VIPs and ports until it can have everything that it asks for, and its new

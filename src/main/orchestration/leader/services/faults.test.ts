@@ -667,7 +667,7 @@ test('[SVC115] a version that was rolled back is started and monitored again whe
   }
 });
 
-test('[SVC117] an update to a task that completes succeeds if the old task was waiting for its restart', async () => {
+test('[SVC117] an update succeeds if its new task exits with 0 and the old task was waiting for a restart', async () => {
   const spec = { ...replicas(1), ...restart(ON_FAILURE, 60_000) };
   const fleet = await running('crash 100', spec);
   void fleet.apply('done 100', spec);

@@ -11,8 +11,8 @@ import type { View } from '../../../cluster/store/view.ts';
 import { volumesOf } from '../../../workloads/volumes/restored-data.ts';
 
 /**
- * How long after a restore this applies. Later, a service that only the job needs must not keep
- * others from starting.
+ * For this long after a restore, services also wait for the dependencies of the jobs that they
+ * await. Later, a service that only such a job needs must not keep them from starting.
  */
 const RECOVERY_MS = 10 * 60_000;
 

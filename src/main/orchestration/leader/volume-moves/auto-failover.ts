@@ -180,7 +180,7 @@ function whyClusterWaits({ view, volume, group }: Subject): string | undefined {
   return isNeeded ? undefined : 'no task needs the volume';
 }
 
-/** The node whose copies take over, and the node that runs the tasks. */
+/** `source` is the standby whose copies are used. `target` is the node that will run the tasks. */
 type Plan = { readonly source: VolumePlace; readonly target: VolumePlace };
 
 /** Plans the failover, or returns the reason why it must wait. */

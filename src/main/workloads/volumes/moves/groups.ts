@@ -13,15 +13,14 @@
  * further services. Data that all of them only read connects nothing. Services are created one by
  * one, so the deploy stores the group's name, constraints and reservations in each member's labels,
  * and the first task can go to a node that suits them all (shared/model/data/data-groups.ts).
- * Services that share a namespace or a tmpfs volume form a group that *needs one host*, even
- * without data. Its members without data follow the others, and stay on a drained node for as long
- * as the volumes do.
+ * Services that share a namespace or a tmpfs volume also *need one host*. If some of them have
+ * volumes, the others follow those volumes, and stay on a drained node for as long as they do.
  *
  * A *task group* (`taskGroupOf`) is a set of volumes, and is the smallest unit that can move. It
- * has the `follow` and `pinned` volumes that one task is bound to, those of every other task that
- * is bound to one of them, and so on, including those of services that need one host with them. Its
- * volumes move in one operation, and cannot be separated. Replicas that each have their own volume
- * are in different task groups.
+ * has the volumes that one task is bound to, those of every other task that is bound to one of
+ * them, and so on, including those of services that need one host with them. Only the modes
+ * `follow` (the default, which a drain moves) and `pinned` (which stays) bind a task. The group
+ * moves in one operation. Replicas that each have their own volume are in different task groups.
  *
  * A *copy group* (`groupOf`) is what is copied to a standby, moved and failed over together, so
  * that its volumes return to one instant. Without a `copies` block for the stack, it is just the
