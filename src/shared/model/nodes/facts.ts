@@ -7,7 +7,8 @@
  * engine plugins, so a fact travels there as a made-up plugin: `type` says which fact it is, and
  * `name` holds its value. A fact with several values has several entries. The real plugins
  * (`Volume`, `Network`, `Log`) are in the same list, and `node inspect` shows all of them. The
- * abilities that nodes report as engine labels are in ../labels/nodes.ts.
+ * network abilities of a node, such as encryption, are facts too. Those that a placement
+ * constraint needs are engine labels instead, in ../labels/nodes.ts.
  *
  * The executor, the mesh and the agent each add their facts. The agent collects the description
  * every 20 seconds, or when a part asks it to, and opens its session again if it has changed. The

@@ -15,6 +15,8 @@
  * and the first task can go to a node that suits them all (shared/model/data/data-groups.ts).
  * Services that share a namespace or a tmpfs volume also *need one host*. If some of them have
  * volumes, the others follow those volumes, and stay on a drained node for as long as they do.
+ * A service's own replicas share a volume and its node, unless the spec asks for several nodes, as
+ * a global service or a spread preference does (shared/model/data/data-sharing.ts).
  *
  * A *task group* (`taskGroupOf`) is a set of volumes, and is the smallest unit that can move. It
  * has the volumes that one task is bound to, those of every other task that is bound to one of
@@ -28,10 +30,10 @@
  * share no task, and new volumes under that block start on one node where they can. This is a
  * preference, with three limits:
  *
- * - A task group stays separate if it has a pinned volume, its own copy settings, or a host path
- *   that ties it to the node.
- * - If no other node could run all the services, by their constraints, devices and reservations,
- *   each task group stands alone. Otherwise none of them could leave.
+ * - A task group stays separate if it has a pinned volume or its own copy settings, or if a host
+ *   path or a constraint ties it to the node. The others still go together.
+ * - If each of those could leave, but no one node could run them all, by their constraints, devices
+ *   and reservations, each task group stands alone. Otherwise none of them could leave.
  * - Volumes that are already on different nodes are never moved to form such a group. `doctor
  *   --production` prints the moves.
  *
