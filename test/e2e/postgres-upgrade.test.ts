@@ -130,14 +130,13 @@ test("the guide's Postgres upgrade loses no acknowledged row", { skip }, async (
       ['sh', 'yaml', 'sh', 'sh'],
     );
     // The guide's edit of compose.yaml is a second file here.
-    let setup = '';
+    const named = '-c compose.yaml -c compose.override.yaml';
     for (const [, kind, text = ''] of BLOCKS) {
       if (kind === 'yaml') {
         write('compose.override.yaml', text.replaceAll(/^ {3}/gm, ''));
-        setup = 'export COMPOSE_FILE=compose.yaml:compose.override.yaml\n';
       } else {
         // The page asks the reader to confirm this deploy.
-        t.diagnostic((await sh(setup + text.replace('--service db', '$& --yes'))).stderr);
+        t.diagnostic((await sh(text.replace('--service db', `$& --yes ${named}`))).stderr);
       }
     }
     await moreOrders();

@@ -119,7 +119,7 @@ export function refuseUnnamedOverride(
 ): void {
   if (flags['compose-file'] !== undefined) return;
   const [base, override] = findComposeFiles(flags) ?? [];
-  if (base === undefined || override === undefined || listedFiles(base, flags).length > 0) return;
+  if (base === undefined || override === undefined) return;
   const line = (...files: readonly string[]): string =>
     skeinCommand(...command, ...files.flatMap((file) => ['-c', file]), ...argv);
   throw new CommandError(

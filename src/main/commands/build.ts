@@ -11,7 +11,12 @@ import { Origins } from '../cli/images/origins.ts';
 import { parsePlatform } from '../cli/images/platforms.ts';
 import { composeFiles, projectContext } from '../cli/project.ts';
 import { waitFlags } from '../cli/service/flags.ts';
-import { stackFileFlags, stackSources, wholeProject } from '../cli/stack-files.ts';
+import {
+  refuseUnnamedOverride,
+  stackFileFlags,
+  stackSources,
+  wholeProject,
+} from '../cli/stack-files.ts';
 
 function selected(builds: readonly Build[], names: readonly string[]): readonly Build[] {
   if (builds.length === 0) throw new CommandError('cannot build: no service has a "build" key');
@@ -67,6 +72,7 @@ export class BuildCommand extends ClientCommand {
 
   async run(): Promise<void> {
     const { argv, flags } = await this.parse(BuildCommand);
+    refuseUnnamedOverride(flags, ['build'], this.argv);
     const { terminal } = this;
     const sources = await stackSources(composeFiles(flags, ExitCode.FAILED), terminal);
     const options = {

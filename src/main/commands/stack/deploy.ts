@@ -55,7 +55,7 @@ export class StackDeployCommand extends ClientCommand {
     '<%= config.bin %> <%= command.id %> --service web --service worker',
     '<%= config.bin %> <%= command.id %> --compose-file compose.yaml shop',
     '<%= config.bin %> <%= command.id %> -c compose.yaml -c compose.production.yaml shop',
-    'docker compose config | <%= config.bin %> <%= command.id %> -c - shop',
+    'docker compose -f compose.yaml config | <%= config.bin %> <%= command.id %> -c - shop',
   ];
 
   static override args = { name: stackArgument };

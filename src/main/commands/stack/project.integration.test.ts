@@ -61,6 +61,8 @@ test('[MNG170] an override file reaches a cluster only by name', async (t) => {
     ['deploy', ['-m', "it's $new", 'blog'], String.raw`-m 'it'\''s $new' blog`],
     ['stack:deploy', ['--dry-run'], '--dry-run'],
     ['stack:diff', ['--prune'], '--prune'],
+    ['stack:config', ['--stack=blog'], '--stack=blog'],
+    ['build', ['db'], 'db'],
   ] as const) {
     const line = (files: string) =>
       `skein ${name.replace(':', ' ')} -c ${files} --socket ${socket} ${typed}`;
@@ -81,7 +83,8 @@ test('[MNG170] an override file reaches a cluster only by name', async (t) => {
   await run('stack:deploy', [...DEPLOY, '-c', 'compose.yaml']);
   assert.equal(running('blog_db'), 'db:0 A B');
   await write('.env', 'COMPOSE_FILE=compose.yaml:compose.override.yaml');
-  await run('stack:deploy', DEPLOY);
+  await assert.rejects(run('stack:deploy', DEPLOY), /no -c names it/);
+  await run('stack:deploy', [...DEPLOY, '-c', 'compose.yaml', '-c', 'compose.override.yaml']);
   assert.equal(running('blog_db'), 'other:latest A B');
 });
 
