@@ -63,10 +63,29 @@ test('[RLS151] a port returns if the rollback removes what may have replaced it'
     { web: routed('a.test:80') },
     { web: publishing('8080:80') },
     { web: publishing(), proxy: { image: 'nginx', ports: ['443:443'] } },
-    { web: publishing('127.0.0.1:80:80'), tunnel: { image: 'tunnel' } },
+    { web: publishing(), proxy: routed('a.test:80') },
     { web: publishing({ ...onHost, host_ip: '10.0.0.1' }) },
   ])
     assert.deepEqual(entrancesAfter({ web: publishing(onHost) }, failed), [':80/tcp']);
+});
+
+test("[RLS151] another service's new route or port opens no port", () => {
+  const earlier = { a: publishing(), b: publishing('7002:80') };
+  const limited = publishing('127.0.0.1:7002:80');
+  for (const a of [routed('a.test:80'), publishing('7001:80')]) {
+    assert.deepEqual(entrancesAfter(earlier, { a, b: publishing() }), []);
+    for (const others of [{ a }, { a: publishing(), added: a }])
+      assert.deepEqual(entrancesAfter(earlier, { ...others, b: limited }), ['127.0.0.1:7002/tcp']);
+  }
+  assert.deepEqual(entrancesAfter(earlier, { b: publishing(), added: { image: 'other' } }), []);
+});
+
+test('[RLS151] a port loses its limit only with the new route that leads to it', () => {
+  const ports = ['127.0.0.1:81:81', '127.0.0.1:82:82'];
+  const after = (route: string) =>
+    entrancesAfter({ web: publishing('81:81', '82:82') }, { web: { ...routed(route), ports } });
+  assert.deepEqual(after('a.test:81'), [':81/tcp', '127.0.0.1:82/tcp']);
+  assert.deepEqual(after('a.test:83'), ['127.0.0.1:81/tcp', '127.0.0.1:82/tcp']);
 });
 
 test('[RLS151] a route keeps a new sign-on only if its service stays, and it had no auth', () => {

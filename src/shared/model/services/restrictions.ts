@@ -2,7 +2,6 @@
 import { deepEqual } from '../../kit/deep-equal.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
 import { type PortConfig, PortConfigPublishMode } from '../../wire/gen/types.ts';
-import { parseImageReference } from '../images/image-reference.ts';
 import {
   ALL_IPV4,
   portAddresses,
@@ -18,7 +17,6 @@ import { withRouteFallbacks } from '../routes/route-fallbacks.ts';
 import { admitsMore, match, routesIn } from '../routes/route-matching.ts';
 import { authTarget } from '../routes/route-options.ts';
 import type { Route } from '../routes/route-syntax.ts';
-import { imageOf } from './undo-rule.ts';
 
 type Specs = readonly ServiceSpec[];
 
@@ -83,28 +81,35 @@ export const openedBy = (addresses: readonly string[], open: readonly string[] =
     (address) => !isLoopback(address) && !open.some((each) => covers(each, address)),
   );
 
-const opensPort = (ports: Published, open: Published): boolean =>
-  ports.entries().some(([name, addresses]) => openedBy(addresses, open.get(name)).length > 0);
+const opensPort = (specs: Specs, earlier: Specs): boolean => {
+  const open = publishedBy(earlier);
+  return publishedBy(specs)
+    .entries()
+    .some(([name, addresses]) => openedBy(addresses, open.get(name)).length > 0);
+};
 
-const programsOf = (specs: Specs): ReadonlySet<string | undefined> =>
-  new Set(specs.map((spec) => parseImageReference(imageOf(spec))?.path));
-
-/** Whether the rollback removes a way in that may have replaced a closed port: a route, another port, or a tunnel. */
-function removesEntrance(restored: Specs, current: Specs, removed: Specs): boolean {
-  const routes = routesIn(current).map(routeName);
-  const ports = publishedBy(current);
-  // Any new program may be a tunnel. A renamed service is none.
-  if (routes.length === 0 && !opensPort(ports, new Map()))
-    return !programsOf(removed).isSubsetOf(programsOf(restored));
-  const kept = new Set(routesIn(restored).map(routeName));
-  return routes.some((name) => !kept.has(name)) || opensPort(ports, publishedBy(restored));
+function newRoutes(specs: Specs, earlier: Specs): readonly Route[] {
+  const names = new Set(routesIn(earlier).map(routeName));
+  return routesIn(specs).filter((route) => !names.has(routeName(route)));
 }
 
-function withPortLimits(spec: ServiceSpec, current: Published): ServiceSpec {
+/** A route without a port may lead to any. */
+const leadsTo = (route: Route, { targetPort }: PortConfig): boolean =>
+  route.redirect === '' && (route.port === 0 || route.port === targetPort);
+
+/** @param removesProxy whether the rollback removes a service through which clients may reach this one */
+function withPortLimits(spec: ServiceSpec, current: Specs, removesProxy: boolean): ServiceSpec {
+  const published = publishedBy(current);
+  const own = current.filter((each) => nameOf(each) === nameOf(spec));
+  const lostRoutes = newRoutes(own, [spec]);
+  const losesEntrance = removesProxy || lostRoutes.length > 0 || opensPort(own, [spec]);
   const labels = new Map(Object.entries(spec.annotations.labels));
   const old = spec.endpoint?.ports ?? [];
   const ports = old.filter((port) => {
-    const now = current.get(portName(port)) ?? [];
+    const now = published.get(portName(port)) ?? [];
+    // Clients need the port again if the rollback removes what has replaced it (RLS151).
+    if (now.length === 0 ? losesEntrance : lostRoutes.some((route) => leadsTo(route, port)))
+      return true;
     if (openedBy(portAddresses({ spec }, port), now).length === 0) return true;
     // A container does not start if its host lacks the address, so that may be what has failed.
     if (port.publishMode === PortConfigPublishMode.HOST && !now.every(isLoopback)) return true;
@@ -129,10 +134,8 @@ export function restrictionsOf(
 ): (spec: ServiceSpec) => ServiceSpec {
   const names = new Set(restored.map(nameOf));
   const removed = current.filter((spec) => !names.has(nameOf(spec)));
-  const protect = (spec: ServiceSpec): ServiceSpec => withProtection(spec, current, removed);
-  if (removesEntrance(restored.map(protect), current, removed)) return protect;
-  const ports = publishedBy(current);
-  return (spec) => withPortLimits(protect(spec), ports);
+  const removesProxy = newRoutes(removed, restored).length > 0 || opensPort(removed, []);
+  return (spec) => withPortLimits(withProtection(spec, current, removed), current, removesProxy);
 }
 
 export const restrictedText = ({ annotations }: ServiceSpec): string =>
