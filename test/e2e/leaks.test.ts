@@ -29,6 +29,7 @@ const VARIABLES = {
   /** A failing check and a failing hook print it. */
   OUTPUT: 'marked-output',
   BUILD_ARGUMENT: 'marked-build-argument',
+  LABEL: 'marked-label',
   SECRET: 'marked-secret',
   CONFIG: 'marked-config',
   ROUTE_HEADER: 'marked-route-header',
@@ -70,7 +71,8 @@ x-common: &common
   environment: { PASSWORD: "\${ENVIRONMENT}", OUTPUT: "\${OUTPUT}" }
   restart: always
   stop_grace_period: 0s
-  deploy: { update_config: { monitor: 1s } }
+  labels: { key: "\${LABEL}" }
+  deploy: { labels: { key: "\${LABEL}" }, update_config: { monitor: 1s } }
 services:
   web:
     <<: *common

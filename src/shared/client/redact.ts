@@ -3,6 +3,7 @@
  * schema nests that type, so a new call that returns a service or a task needs no rule of its own.
  */
 import { DIGEST_LABEL } from './deploy/versions.ts';
+import { isUserLabel } from '../model/labels/table.ts';
 import { ROUTE_LABEL_PREFIX } from '../model/routes/http-routes.ts';
 import { withoutPrivateValues } from '../model/routes/route-options.ts';
 import { withoutOutput } from '../model/tasks/task-cause.ts';
@@ -32,13 +33,18 @@ const noWords: Redact = (words) =>
   Array.isArray(words) && words.length > 0 ? ['(hidden)'] : words;
 const noCheck: Redact = (test) =>
   Array.isArray(test) && test[0] === 'NONE' ? ['NONE'] : noWords(test);
-const withoutRouteValues: Redact = (labels) =>
+/** Hides what a plan hides (VAL1). */
+const withoutPrivateLabels: Redact = (labels) =>
   Object.fromEntries(
-    Object.entries(labels ?? {}).map(([key, text]) => [
-      key,
-      key.startsWith(ROUTE_LABEL_PREFIX) ? withoutPrivateValues(String(text)) : text,
-    ]),
+    Object.entries(labels ?? {}).map(([key, text]) => {
+      if (isUserLabel(key)) return [key, '(hidden)'];
+      return [key, key.startsWith(ROUTE_LABEL_PREFIX) ? withoutPrivateValues(String(text)) : text];
+    }),
   );
+const withPublicLabels: Redact = (annotations) =>
+  isMessage(annotations)
+    ? { ...annotations, labels: withoutPrivateLabels(annotations['labels']) }
+    : annotations;
 /** The options of log, volume and secret drivers often contain credentials. */
 const withoutOptionValues: Redact = (driver) =>
   isMessage(driver) ? { ...driver, options: keysOnly(driver['options']) } : driver;
@@ -53,18 +59,28 @@ const withoutDigest: Redact = (annotations) => {
 type Hidden = Readonly<Record<string, Readonly<Record<string, Redact>>>>;
 
 export const HIDDEN: Hidden = {
-  ContainerSpec: { env: namesOnly, command: noWords, args: noWords, pullOptions: absent },
+  ContainerSpec: {
+    labels: withoutPrivateLabels,
+    env: namesOnly,
+    command: noWords,
+    args: noWords,
+    pullOptions: absent,
+  },
   HealthConfig: { test: noCheck },
   'skein.v1.VolumeBackupSettings': { before: noWords, after: noWords, afterRestore: noWords },
   'skein.v1.VolumeDrillSettings': { check: noWords },
-  Annotations: { labels: withoutRouteValues },
+  ServiceSpec: { annotations: withPublicLabels },
   NetworkAttachment: { driverAttachmentOpts: keysOnly },
   NetworkAttachmentConfig: { driverAttachmentOpts: keysOnly },
   GenericRuntimeSpec: { payload: absent },
-  Task: { logDriver: withoutOptionValues },
+  Task: {
+    annotations: withPublicLabels,
+    serviceAnnotations: withPublicLabels,
+    logDriver: withoutOptionValues,
+  },
   TaskSpec: { logDriver: withoutOptionValues },
   TaskDefaults: { logDriver: withoutOptionValues },
-  'Mount.VolumeOptions': { driverConfig: withoutOptionValues },
+  'Mount.VolumeOptions': { labels: withoutPrivateLabels, driverConfig: withoutOptionValues },
   VolumeSpec: { driver: withoutOptionValues },
   ConfigSpec: { data: noBytes },
   SecretSpec: { annotations: withoutDigest, data: noBytes, driver: withoutOptionValues },

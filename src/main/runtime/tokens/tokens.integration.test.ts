@@ -23,11 +23,12 @@ const annotations = (name: string, stack: string) => ({
 });
 
 const spec = (name: string, stack: string) => ({
-  annotations: annotations(name, stack),
+  annotations: { name, labels: { ...annotations(name, stack).labels, key: PRIVATE } },
   replicated: { replicas: 1 },
   task: {
     container: {
       image: 'busybox',
+      labels: { key: PRIVATE },
       env: [`PASSWORD=${PRIVATE}`],
       command: ['start', PRIVATE],
       args: [PRIVATE],
@@ -139,6 +140,9 @@ test('tokens, on a follower', async (t) => {
         assert.doesNotMatch(text, LEAKS, call);
       }
     }
+    const filters = { labels: { key: PRIVATE, 'com.docker.stack.namespace': 'shop' } };
+    const [found] = (await viewer.call('Control/ListServices', { filters })).json.services;
+    assert.deepEqual(found.spec.annotations.labels, { ...filters.labels, key: '(hidden)' });
     const entries = [{ kind: 'service', action: 'WATCH_ACTION_UPDATE' }];
     const watch = viewer.stream('Watch/Watch', { entries, includeOldObject: true });
     await watch.next();

@@ -170,6 +170,8 @@ test('stored variables', async (t) => {
     const commands = withKeys(`command: [run, $KEY]
     entrypoint: start $KEY
     healthcheck: { test: check $KEY }
+    labels: { traefik.enable: "true", empty: "" }
+    deploy: { labels: { team: shop } }
     logging: { driver: splunk, options: { splunk-token: private } }
     x-skein: { routes: [{ host: shop.localhost, tls: "off", headers: { X-Key: "a, b" } }] }`);
     assert.match((await diff(commands)).stdout, /command: added/);

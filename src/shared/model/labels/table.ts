@@ -18,7 +18,11 @@ import { VOLUMES } from './volumes.ts';
 /** Only an admin may set an undeclared label with this prefix. */
 export const OWN_PREFIX = 'com.skein.';
 /** The prefix of some records. It is not reserved, so any client may set them. */
-export const SHORT_PREFIX = 'skein.';
+const SHORT_PREFIX = 'skein.';
+
+/** A label that Skein only passes on to other programs. Files put passwords into its value. */
+export const isUserLabel = (key: string): boolean =>
+  ![OWN_PREFIX, SHORT_PREFIX, 'com.docker.stack.'].some((prefix) => key.startsWith(prefix));
 
 /** What all labels with a prefix need, including those of a newer version. */
 const FAMILIES = {

@@ -22,7 +22,7 @@ import { isPart } from '../../../model/data/sent-archives.ts';
 import { parseStoredImage } from '../../../model/images/stored-images.ts';
 import { withStoredFileLabels } from '../compose/file-labels.ts';
 import { VARIABLES_LABEL } from '../../variables-label.ts';
-import { LABELS, OWN_PREFIX, SHORT_PREFIX } from '../../../model/labels/table.ts';
+import { isUserLabel, LABELS } from '../../../model/labels/table.ts';
 
 /** Of a spec's parts, those that say nothing to a reader. */
 const ABOVE = /^(?:task\.runtime\.container|task|mode\.\w+|annotations|endpoint)\./;
@@ -55,13 +55,13 @@ const WORDS: ReadonlyMap<string, string> = new Map([
 /** Text that Skein only passes on to a program, and into which files put passwords (VAL1). */
 const PASSED_ON = [
   /^(?:args|command|healthcheck\.test)$/,
-  new RegExp(
-    `(?:^|\\.)labels\\.(?!${[OWN_PREFIX, SHORT_PREFIX, 'com.docker.stack.'].map((each) => RegExp.escape(each)).join('|')})`,
-  ),
   /(?:logDriver\.options|driverConfig\.options|driverAttachmentOpts|pullOptions)\./,
 ];
 
-const isPassedOn = (name: string): boolean => PASSED_ON.some((each) => each.test(name));
+function isPassedOn(name: string): boolean {
+  const label = /(?:^|\.)labels\.(.*)/s.exec(name)?.[1];
+  return (label !== undefined && isUserLabel(label)) || PASSED_ON.some((each) => each.test(name));
+}
 
 /** @param before and `after` with the names of networks in the place of their ids */
 export function differencesOf(

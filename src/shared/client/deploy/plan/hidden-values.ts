@@ -6,7 +6,7 @@ import { ifOffered } from '../../consequences/check.ts';
 import { redacted } from '../../redact.ts';
 
 export const HIDDEN_VALUES_WARNING =
-  'the values of variables and configs, commands, route headers and driver options were not compared, because this token may not read them';
+  'the values of variables and configs, commands, labels, route headers and driver options were not compared, because this token may not read them';
 
 /** Whether the caller may read no values, and whether it may not deploy. */
 export async function limitsOfCaller({
