@@ -3,12 +3,7 @@ import { Flags } from '@oclif/core';
 import { ClientCommand } from '../../cli/base-commands/client-command.ts';
 import { CommandError } from '../../cli/command-error.ts';
 import { stackFlag } from '../../cli/flags/arguments.ts';
-import {
-  stackFileFlags,
-  projectSources,
-  refuseUnnamedOverride,
-  wholeProject,
-} from '../../cli/stack-files.ts';
+import { stackFileFlags, projectSources, wholeProject } from '../../cli/stack-files.ts';
 import { wholeFile } from '../../../shared/stack/compose/whole-file.ts';
 import { composeFiles, projectContext } from '../../cli/project.ts';
 import { problemLines } from '../../../shared/stack/problems.ts';
@@ -35,7 +30,6 @@ export class StackConfigCommand extends ClientCommand {
 
   async run(): Promise<void> {
     const { flags } = await this.parse(StackConfigCommand);
-    refuseUnnamedOverride(flags, ['stack', 'config'], this.argv);
     const paths = composeFiles(flags);
     const sources = await projectSources(paths, flags, this.terminal);
     const options = {

@@ -61,7 +61,6 @@ test('[MNG170] an override file reaches a cluster only by name', async (t) => {
     ['deploy', ['-m', "it's $new", 'blog'], String.raw`-m 'it'\''s $new' blog`],
     ['stack:deploy', ['--dry-run'], '--dry-run'],
     ['stack:diff', ['--prune'], '--prune'],
-    ['stack:config', ['--stack=blog'], '--stack=blog'],
     ['build', ['db'], 'db'],
   ] as const) {
     const line = (files: string) =>
