@@ -28,6 +28,7 @@ const NOT_RUN: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   'from-swarm': {
     'cat > /etc/default/skein-manager': SWARM,
     'systemctl enable': SWARM,
+    'mkdir -p': SWARM,
     '(umask': SWARM,
     'skein ': SWARM,
   },

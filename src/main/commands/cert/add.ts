@@ -14,7 +14,7 @@ export class CertAddCommand extends ClientCommand {
     'one. Skein does not renew it: add the next one under the same name.';
 
   static override examples = [
-    '<%= config.bin %> <%= command.id %> wildcard --cert fullchain.pem --key privkey.pem',
+    '<%= config.bin %> <%= command.id %> wildcard --cert ~/shop-keys/fullchain.pem --key ~/shop-keys/privkey.pem',
   ];
 
   static override args = { name: argument('Name of the certificate') };

@@ -22,7 +22,7 @@ export class ClusterBackupCommand extends ClientCommand {
     '--passphrase-file, or else --unencrypted.';
 
   static override examples = [
-    '<%= config.bin %> <%= command.id %> cluster.backup --passphrase-file /root/passphrase',
+    '<%= config.bin %> <%= command.id %> ~/shop-keys/cluster.backup --passphrase-file ~/shop-keys/passphrase.txt',
   ];
   static override args = {
     file: Args.string({

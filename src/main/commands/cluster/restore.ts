@@ -37,8 +37,8 @@ export class ClusterRestoreCommand extends Command {
     'backup target, and "skein backup restore --lost" then restores the volumes.';
 
   static override examples = [
-    '<%= config.bin %> <%= command.id %> cluster.backup --passphrase-file passphrase.txt --state-dir /var/lib/skein',
-    '<%= config.bin %> <%= command.id %> --from /mnt/backups --passphrase-file passphrase.txt --state-dir /var/lib/skein',
+    '<%= config.bin %> <%= command.id %> ~/shop-keys/cluster.backup --passphrase-file ~/shop-keys/passphrase.txt --state-dir /var/lib/skein',
+    '<%= config.bin %> <%= command.id %> --from /mnt/backups --passphrase-file ~/shop-keys/passphrase.txt --state-dir /var/lib/skein',
   ];
   static override args = {
     file: Args.string({

@@ -15,7 +15,7 @@ export class EnvSetCommand extends VariablesCommand {
     'A value of one line loses its final line break. Services change only with the next deploy.';
   static override examples = [
     '<%= config.bin %> <%= command.id %> STRIPE_KEY',
-    '<%= config.bin %> <%= command.id %> --yes SIGNING_KEY < key.pem',
+    '<%= config.bin %> <%= command.id %> --yes SIGNING_KEY < ~/shop-keys/key.pem',
   ];
 
   static override args = { name: argument('Name of the variable') };

@@ -15,7 +15,7 @@ export class RegistryLoginCommand extends ClientCommand {
     'start a task with an image from there. No task is restarted.';
 
   static override examples = [
-    '<%= config.bin %> <%= command.id %> ghcr.io -u ana --password-stdin < token.txt',
+    '<%= config.bin %> <%= command.id %> ghcr.io -u ana --password-stdin < ~/shop-keys/registry-token.txt',
     '<%= config.bin %> <%= command.id %> 123456789012.dkr.ecr.eu-west-1.amazonaws.com --helper ecr-login',
   ];
 

@@ -18,7 +18,7 @@ export class SecretCreateCommand extends PayloadCreateCommand {
     'requests the value from the driver when it assigns a task.';
 
   static override examples = [
-    '<%= config.bin %> <%= command.id %> key ./key.txt',
+    '<%= config.bin %> <%= command.id %> key ~/shop-keys/key.txt',
     '<%= config.bin %> <%= command.id %> --driver vault --label path=web/key key',
   ];
 

@@ -23,7 +23,7 @@ export class TokenCreateCommand extends ClientCommand {
   static override examples = [
     '<%= config.bin %> <%= command.id %> monitor --role viewer -q',
     '<%= config.bin %> <%= command.id %> ana --role operator --allow exec --stack shop --expires 90d',
-    '<%= config.bin %> <%= command.id %> ci --role deployer --stack shop --ssh-key ci.pub --hosts shop.example.com',
+    '<%= config.bin %> <%= command.id %> ci --role deployer --stack shop --ssh-key ~/.ssh/ci.pub --hosts shop.example.com',
   ];
 
   static override args = { name: argument('Name of the token, shown in events') };

@@ -15,8 +15,8 @@ export class BackupTargetCreateCommand extends ClientCommand {
     'Repeat the command to change the credentials of a target, or its location after you have moved it.';
 
   static override examples = [
-    '<%= config.bin %> <%= command.id %> vault /mnt/backups --passphrase-file passphrase.txt',
-    '<%= config.bin %> <%= command.id %> vault s3:https://s3.example.com/backups --passphrase-file passphrase.txt --credentials-file s3.env',
+    '<%= config.bin %> <%= command.id %> vault /mnt/backups --passphrase-file ~/shop-keys/passphrase.txt',
+    '<%= config.bin %> <%= command.id %> vault s3:https://s3.example.com/backups --passphrase-file ~/shop-keys/passphrase.txt --credentials-file ~/shop-keys/s3.env',
   ];
 
   static override args = {

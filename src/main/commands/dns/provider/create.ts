@@ -17,8 +17,8 @@ export class DnsProviderCreateCommand extends ClientCommand {
     'the credential or another setting, run the command again.';
 
   static override examples = [
-    '<%= config.bin %> <%= command.id %> cloudflare --zone example.com --token-file token.txt',
-    '<%= config.bin %> <%= command.id %> rfc2136 --zone example.com --server ns1.example.com --key-file skein.key',
+    '<%= config.bin %> <%= command.id %> cloudflare --zone example.com --token-file ~/shop-keys/token.txt',
+    '<%= config.bin %> <%= command.id %> rfc2136 --zone example.com --server ns1.example.com --key-file ~/shop-keys/skein.key',
     '<%= config.bin %> <%= command.id %> command --zone example.com --program my-hoster',
   ];
 
