@@ -83,6 +83,14 @@ test('[KEYF3] a build is refused only if its Dockerfile reads a key', async (t) 
     ['ADD ["src", "k*/*.txt", "/a b/"]', true],
     ['COPY $DIRECTORY /app', true],
     ['COPY link /app', true],
+    ['COPY --exclude=keys . /app', false],
+    ['COPY --exclude=*.txt keys /app', false],
+    ['COPY --exclude=keys keys /app', true],
+    ['COPY --exclude=*.txt . /app', true],
+    ['ARG S=src\nCOPY ${S} /app', false],
+    ['ARG S=keys\nCOPY $S /app', true],
+    ['ARG S=src\nENV S=.\nCOPY $S /app', true],
+    ['ARG S=src\nFROM b\nCOPY ./$S /app', true],
     ['RUN --mount=target=/src make', true],
     ['RUN --mount=type=bind,source=keys,target=/src make', true],
     ['COPY src *.txt keys', false],
@@ -92,6 +100,13 @@ test('[KEYF3] a build is refused only if its Dockerfile reads a key', async (t) 
     write({ Dockerfile: `FROM a\n${line}\n` });
     assert.equal((await refusal(['.'])) !== '', isRefused, line);
   }
+  write({
+    Dockerfile:
+      'FROM a AS dev\nARG S=src\nCOPY . .\nFROM a AS prod\nARG S=src\nCOPY $S .\nFROM prod AS all\nCOPY --from=0 . .',
+  });
+  assert.equal(await refusal(['{ context: ., target: prod }']), '');
+  assert.match(await refusal(['{ context: ., target: prod, args: { S: keys } }']), /pass.txt/);
+  assert.match(await refusal(['{ context: ., target: all }']), /pass.txt/);
   write({ 'src/Dockerfile': 'FROM a\nONBUILD COPY . .\nCOPY . .\nCOPY --from=top keys /' });
   assert.equal(await refusal(['src']), '');
   assert.match(await refusal(['src', '.']), /service s1: .* keys\/pass.txt/);
@@ -103,9 +118,32 @@ test('[KEYF3] a build is refused only if its Dockerfile reads a key', async (t) 
   assert.equal(await refusal([fromAbove]), '');
 });
 
+test('[KEYF1] a cluster file counts at any depth, unless both Git and Docker ignore its directory', async (t) => {
+  const { directory, write, refusal } = open(t);
+  write({
+    'a/.b/c/cluster.yaml': naming('../../../key'),
+    key: 'hush',
+    Dockerfile: 'FROM a\nCOPY . .',
+  });
+  assert.match(await refusal(['.']), /secrets in key/);
+  execFileSync('sh', ['-c', 'git init -q && git add Dockerfile'], { cwd: directory });
+  for (const [git, docker] of [
+    ['a', ''],
+    ['', 'a'],
+    ['a', 'a'],
+  ] as const) {
+    write({ '.gitignore': git, '.dockerignore': docker });
+    assert.equal((await refusal(['.'])) === '', git === docker);
+  }
+});
+
 test('[KEYF3] the ignore file that Docker reads decides, and the printed line ends the refusal', async (t) => {
   const { write, refusal } = open(t);
-  write({ 'cluster.yaml': naming('k/[a].txt'), 'k/[a].txt': 'hush', Dockerfile: 'COPY . .' });
+  write({
+    'cluster.yaml': naming('k/[a].txt'),
+    'k/[a].txt': 'hush',
+    Dockerfile: 'FROM a\nCOPY . .',
+  });
   for (const text of ['k', '/k/', '**/*.txt', '**.txt', '*\n!src', '\uFEFFk\r\n']) {
     write({ '.dockerignore': text });
     assert.equal(await refusal(['.']), '', text);
@@ -121,5 +159,8 @@ test('[KEYF3] the ignore file that Docker reads decides, and the printed line en
   write({ 'Dockerfile.dockerignore': 'k', '.dockerignore': '' });
   assert.equal(await refusal(['.']), '');
   assert.match(await refusal(['.'], false), /end of .dockerignore/);
-  assert.match(await refusal(['{ dockerfile_inline: COPY . . }']), /end of .dockerignore/);
+  assert.match(
+    await refusal(['{ dockerfile_inline: "FROM a\\nCOPY . ." }']),
+    /end of .dockerignore/,
+  );
 });

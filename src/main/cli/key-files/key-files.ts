@@ -1,5 +1,5 @@
 /** Finds the files that must reach no image and no sent directory: the cluster's keys, and a replaced `.env` (KEYF1, KEYF2). */
-import { existsSync, globSync, readFileSync, realpathSync, statSync } from 'node:fs';
+import { existsSync, globSync, readdirSync, readFileSync, realpathSync, statSync } from 'node:fs';
 import { basename, dirname, join, relative, resolve } from 'node:path';
 import { looseTextOf } from '../../../shared/kit/text-encoding.ts';
 import { isComposeSetting } from '../../../shared/model/variables.ts';
@@ -41,10 +41,34 @@ export const contentIfFile = (path: string): Buffer | undefined =>
 const upFrom = (path: string): readonly string[] =>
   dirname(path) === path ? [path] : [path, ...upFrom(dirname(path))];
 
+const NAMES = ['cluster.yaml', 'cluster.yml'];
+
 const clusterFilesNear = (directory: string): readonly string[] =>
   [...upFrom(directory), ...globSync(['*', '.*'], { cwd: directory })].flatMap((each) =>
-    ['cluster.yaml', 'cluster.yml'].map((name) => resolve(directory, each, name)),
+    NAMES.map((name) => resolve(directory, each, name)),
   );
+
+/** It follows no link. A directory that cannot be entered is neither built nor sent. */
+function clusterFilesIn(directory: string, skipped: ReadonlySet<string>): readonly string[] {
+  if (skipped.has(directory) || !existsSync(`${directory}/.`)) return [];
+  return reading(directory, () => readdirSync(directory, { withFileTypes: true })).flatMap(
+    (entry) => {
+      if (entry.isDirectory()) return clusterFilesIn(join(directory, entry.name), skipped);
+      return NAMES.includes(entry.name) ? join(directory, entry.name) : [];
+    },
+  );
+}
+
+/** A cluster file that is left out may name keys that are not, so only what Git ignores too is skipped. */
+async function clusterFilesBelow(directory: string, isExcluded?: (below: string) => boolean) {
+  const question = ['ls-files', '-z', '--others', '--ignored', '--exclude-standard', '--directory'];
+  // The question fails in a directory that is itself below an ignored one.
+  const isAsked =
+    isExcluded !== undefined && (await listFromGit(directory, ['ls-files', '-z'])).length > 0;
+  const ignored = isAsked ? await listFromGit(directory, question) : [];
+  const skipped = ['.git', ...ignored.filter((below) => isExcluded?.(below.replace(/\/$/, '')))];
+  return clusterFilesIn(directory, new Set(skipped.map((below) => resolve(directory, below))));
+}
 
 /** It reads the tree without the schema, so a file for another version, or with a wrong key, still names its secrets. */
 function secretsIn(tree: Tree, name: string): readonly string[] {
@@ -89,12 +113,20 @@ async function replacedDotEnv(project: LocalProject): Promise<readonly KeyFile[]
   return [{ path, isDotEnv: true }];
 }
 
-/** @param directory the one that is built or sent @throws CommandError */
+/**
+ * @param directory the one that is built or sent
+ * @param isExcluded whether a build leaves out this path
+ * @throws CommandError
+ */
 export async function keyFilesOf(
   project: LocalProject,
   directory: string,
+  isExcluded?: (below: string) => boolean,
 ): Promise<readonly KeyFile[]> {
-  const clusterFiles = new Set([project.directory, directory].flatMap(clusterFilesNear));
+  const clusterFiles = new Set([
+    ...[project.directory, directory].flatMap(clusterFilesNear),
+    ...(await clusterFilesBelow(directory, isExcluded)),
+  ]);
   const keys = new Set([...clusterFiles].flatMap(secretsOf).map(realPathOf));
   return [
     ...Array.from(keys, (path) => ({ path, isDotEnv: false })),
