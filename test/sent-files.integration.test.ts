@@ -430,20 +430,25 @@ for (const from of ['the laptop', 'a clone', 'a laptop that has moved it', 'a co
   });
 }
 
-test('[KEYF5] a key that a rollback has brought back goes again, and one that a container has changed is reported', async (t) => {
-  const { laptop, clone, volume, rollback } = await openSentLab(t);
-  laptop.write({ '../.gitignore': 'key\n', key: 'hush', page: '1' });
-  laptop.commit();
-  await laptop.deploy();
-  laptop.write({ '../cluster.yaml': clusterFile('app/key') });
-  laptop.commit();
-  await clone().deploy();
-  assert.deepEqual(volume.files(), { page: '1' });
-  await rollback();
-  assert.match((await laptop.deploy()).text, /Rotate[^]*leave out the secrets in key/);
-  assert.deepEqual(volume.files(), { page: '1' });
-  await rollback();
-  volume.write({ key: 'changed' });
-  assert.match((await laptop.deploy()).text, /volume shop_dir-app may keep key/);
-  assert.equal(volume.files()['key'], 'changed');
-});
+for (const hasGit of [true, false]) {
+  test(`[KEYF7] a rollback brings no key back, but a later deploy can, ${hasGit ? 'with' : 'without'} Git`, async (t) => {
+    const { laptop, volume, rollback } = await openSentLab(t);
+    laptop.write({ '../.gitignore': 'key\n', key: 'hush', page: '1' });
+    if (hasGit) laptop.commit();
+    await laptop.deploy();
+    laptop.write({ '../cluster.yaml': clusterFile('app/key'), page: '2' });
+    await laptop.deploy();
+    await volume.move();
+    await rollback();
+    assert.deepEqual(volume.files(), { page: '1' });
+    assert.match((await laptop.deploy()).text, /Rotate[^]*leave out the secrets in key/);
+    assert.deepEqual(volume.files(), { page: '2' });
+    laptop.remove('../cluster.yaml');
+    await laptop.deploy();
+    assert.deepEqual(volume.files(), { key: 'hush', page: '2' });
+    volume.write({ key: 'changed' });
+    laptop.write({ '../cluster.yaml': clusterFile('app/key') });
+    assert.match((await laptop.deploy()).text, /volume shop_dir-app may keep key/);
+    assert.equal(volume.files()['key'], 'changed');
+  });
+}

@@ -28,6 +28,8 @@ type About = {
   readonly packedMs?: number;
   /** Key files, which are deleted if an earlier archive has sent them, even as ignored files. */
   readonly withheld?: readonly string[];
+  /** For a volume: when it was packed, with or without Git. The latest archive decides which files are withheld. */
+  readonly keysMs?: number;
 };
 
 export type ArchiveEntry = {
@@ -112,7 +114,15 @@ type Fields = Readonly<Record<string, unknown>>;
 const listOf = (value: unknown): readonly unknown[] => (Array.isArray(value) ? value : []);
 const countOf = (value: unknown): number => (isCount(value) ? value : 0);
 
-const parseAbout = ({ spared, carried, bytes, lacksGit, packedMs, withheld }: Fields): About => ({
+const parseAbout = ({
+  spared,
+  carried,
+  bytes,
+  lacksGit,
+  packedMs,
+  withheld,
+  keysMs,
+}: Fields): About => ({
   spared: listOf(spared).filter(isArchivePath),
   carried: listOf(carried)
     .filter(isRecord)
@@ -125,6 +135,7 @@ const parseAbout = ({ spared, carried, bytes, lacksGit, packedMs, withheld }: Fi
   bytes: countOf(bytes),
   lacksGit: lacksGit === true,
   ...(typeof packedMs === 'number' && { packedMs }),
+  ...(typeof keysMs === 'number' && { keysMs }),
   ...(withheld !== undefined && { withheld: listOf(withheld).filter(isArchivePath) }),
 });
 

@@ -12,6 +12,7 @@ import { DIFFERENCES } from '../../../shared/client/deploy/compose/compose-diffe
 import { planDeploy } from '../../../shared/client/deploy/plan/plan.ts';
 import { limitedTo } from '../../../shared/client/deploy/plan/selection.ts';
 import { removeStack } from '../../../shared/client/deploy/remove.ts';
+import { checkRollback } from '../../../shared/client/service-writes.ts';
 import { unpackArchive } from '../../../shared/host/file-archive.ts';
 import { ARCHIVES_CONSTRAINT, archivesOf } from '../../../shared/model/data/sent-archives.ts';
 import { ListServicesResponse } from '../../../shared/wire/gen/control.ts';
@@ -763,3 +764,42 @@ test('[KEYF4] with stored variables, a directory with .env is refused until that
   assert.match(await deploy(text), /leave out the secrets in \.env/);
   assert.equal(files('web')['/www/.env'], undefined);
 });
+
+for (const way of ['one by one', 'in an archive']) {
+  test(`[KEYF8] a rollback does not return a key to a read-only directory that was sent ${way}`, async (t) => {
+    const { deploy, write, pathOf, store, socketPath } = await open(t);
+    const text = stackWith({ web: ['./site:/www:ro'] });
+    write('site/key', 'hush');
+    write('site/page', '1');
+    if (way === 'in an archive') fs.symlinkSync('page', pathOf('site/link'));
+    await deploy(text);
+    const first = store.view((view) => view.services.byName('shop_web')?.spec) ?? assert.fail();
+    write(
+      'cluster.yaml',
+      'servers: { "ssh://a.test": {} }\nalerts: { a: { url: { file: site/key } } }',
+    );
+    await deploy(text);
+    const check = () => withCluster(socketPath, (it) => checkRollback(it, 'shop_web', undefined));
+    await assert.rejects(check(), /cannot roll back shop_web: .* secrets in \/www\/key again/);
+    for (const path of ['cluster.yaml', 'site/key']) fs.rmSync(pathOf(path));
+    write('site/page', '2');
+    await deploy(text);
+    await check();
+    const owner = { label: DOCKER_LABEL, value: 'shop' } as const;
+    const desired = {
+      owner,
+      services: [first],
+      networks: [],
+      volumes: [],
+      secrets: [],
+      configs: [],
+    };
+    const plan = await withCluster(socketPath, (it) =>
+      planDeploy(it, desired, { isRollback: true }),
+    );
+    assert.deepEqual(
+      plan.dangers?.map(({ code }) => code),
+      ['key-sent'],
+    );
+  });
+}

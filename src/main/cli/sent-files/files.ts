@@ -8,6 +8,7 @@ import {
 } from '../../../shared/client/deploy/plan/hidden-values.ts';
 import type { Change, DesiredStack } from '../../../shared/client/deploy/steps.ts';
 import { ARCHIVES_CONSTRAINT, isPart } from '../../../shared/model/data/sent-archives.ts';
+import { LABELS } from '../../../shared/model/labels/table.ts';
 import { containerOf, withContainer, withPlacement } from '../../../shared/spec/edit.ts';
 import type { DesiredPayload } from '../../../shared/stack/cluster-file.ts';
 import type { MountOptions } from '../../../shared/stack/compose/mount-options.ts';
@@ -380,13 +381,24 @@ class Binds {
   replaceIn(spec: ServiceSpec): ServiceSpec {
     const { mounts, secrets } = containerOf(spec);
     const parts = mounts.map(
-      (mount) => this.#replacements.get(mount) ?? { mounts: [mount], secrets: [] },
+      (mount): Replacement => this.#replacements.get(mount) ?? { mounts: [mount], secrets: [] },
     );
     const sent = parts.flatMap((part) => part.secrets);
-    const replaced = withContainer(spec, {
-      mounts: parts.flatMap((part) => part.mounts),
-      secrets: [...secrets, ...sent],
-    });
+    const withheld = parts
+      .flatMap((part) => part.withheld ?? [])
+      .toSorted()
+      .join('\n');
+    const labels = {
+      ...spec.annotations.labels,
+      ...(withheld !== '' && { [LABELS.withheld.key]: withheld }),
+    };
+    const replaced = withContainer(
+      { ...spec, annotations: { ...spec.annotations, labels } },
+      {
+        mounts: parts.flatMap((part) => part.mounts),
+        secrets: [...secrets, ...sent],
+      },
+    );
     if (!sent.some(isPart)) return replaced;
     const constraints = new Set(spec.task.placement?.constraints).add(ARCHIVES_CONSTRAINT);
     return withPlacement(replaced, { constraints: [...constraints] });

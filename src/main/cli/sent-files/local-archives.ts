@@ -117,7 +117,7 @@ type Omitted = {
   readonly spared?: readonly string[];
   readonly heldBack?: ReadonlySet<string>;
   readonly lacksGit?: boolean;
-  /** Git says which paths are ignored. */
+  /** For a volume: whether Git says which paths are ignored. */
   readonly hasIgnores?: boolean;
   /** A node has a key file that no deployed archive deletes. */
   readonly mustBeNew?: boolean;
@@ -166,6 +166,7 @@ export class LocalArchives {
     const same = deployed.find(
       ({ outline }) =>
         (packedMsOf(outline) ?? 0) >= (times[0] ?? 0) &&
+        !outline.some(({ path, kind }) => kind === 'file' && source.withheld?.has(path) === true) &&
         suffices(outline, withAccess(source, local, outline), new Set(spared)),
     );
     if (same !== undefined && mustBeNew !== true) {
@@ -187,13 +188,15 @@ export class LocalArchives {
     const uncarried = heldBack.union(ignoredPathsWith(withheld, last?.outline ?? []));
     const earlier = carriedFrom(last, { outline: local, bytes: bytesOf(entries) }, uncarried);
     const carried = earlier.map(({ paths, parts, bytes }) => ({ paths, parts, bytes }));
-    const packedMs = Math.max(Date.now(), ...times.map((ms) => ms + 1));
+    const keyTimes = deployed.map(({ outline }) => outline[0]?.about?.keysMs ?? 0);
+    const packedMs = Math.max(Date.now(), ...[...times, ...keyTimes].map((ms) => ms + 1));
     const about = {
       spared,
       carried,
       bytes: bytesOf(entries),
       lacksGit,
       ...(hasIgnores === true && { packedMs }),
+      ...(hasIgnores !== undefined && { keysMs: packedMs }),
       ...(withheld.length > 0 && { withheld }),
     };
     const completed = (list: readonly ArchiveEntry[]): readonly ArchiveEntry[] =>

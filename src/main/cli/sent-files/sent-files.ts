@@ -21,6 +21,8 @@ import type { LocalEntry } from './local-files.ts';
 export type Replacement = {
   readonly mounts: readonly Mount[];
   readonly secrets: readonly SecretReference[];
+  /** In the container: the key files that are left out. */
+  readonly withheld?: readonly string[];
 };
 
 /** A secret cannot be empty, but a template can expand to nothing. */
@@ -118,5 +120,8 @@ export function replacementOf(
       }),
     );
   }
-  return { mounts, secrets };
+  const withheld = [...(source.withheld ?? [])].flatMap((path) =>
+    isCovered(use, path) ? [] : posix.join(use.target, path),
+  );
+  return { mounts, secrets, withheld };
 }

@@ -1,4 +1,5 @@
 /** What earlier deploys have made of a stack's relative bind mounts. */
+import { posix } from 'node:path';
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import { getsComposeDefaults } from '../../../shared/client/deploy/compose/compose-defaults.ts';
 import { managerFeatures } from '../../../shared/client/features.ts';
@@ -13,6 +14,7 @@ import {
   originOf,
   WHOLE_DIRECTORY_LABEL,
 } from '../../../shared/model/data/sent-archives.ts';
+import { withheldPathsOf } from '../../../shared/model/data/sent-directories.ts';
 import { containerOf } from '../../../shared/spec/edit.ts';
 import { ofStack, secretPrefixOf } from '../../../shared/stack/labels.ts';
 import { SentPreview } from '../../../shared/wire/gen/consequences.ts';
@@ -54,6 +56,7 @@ export class StoredBinds {
   readonly acceptsFileLabels: boolean;
   /** The stack's services in the cluster, by name. */
   readonly #containers: ReadonlyMap<string, ContainerSpec>;
+  readonly #specs: ReadonlyMap<string, ServiceSpec>;
   readonly #known: ListNamedVolumesResponse;
   readonly #nodes: readonly Node[];
   readonly archives: StoredArchives;
@@ -68,6 +71,7 @@ export class StoredBinds {
     this.acceptsFileLabels =
       featureRefusal([{ feature: 'written-files', of: 'managers' }], managers) === undefined;
     this.#containers = new Map(specs.map((spec) => [spec.annotations.name, containerOf(spec)]));
+    this.#specs = byName;
     this.#known = known;
     this.archives = archives;
     this.#nodes = nodes.filter(({ description }) => description?.engine !== undefined);
@@ -185,6 +189,15 @@ export class StoredBinds {
       this.archives
         .of(source)
         .some(({ outline }) => outline.some(({ path, kind }) => path === below && kind === 'file'))
+    );
+  }
+
+  /** The paths below a read-only source that the last deploy has left out. */
+  withheldOf({ uses }: BindSource): readonly string[] {
+    return uses.flatMap(({ service, target }) =>
+      withheldPathsOf(this.#specs.get(service)).flatMap((path) =>
+        isWithin(path, target) ? posix.relative(target, path) : [],
+      ),
     );
   }
 

@@ -46,6 +46,8 @@ export async function withheldIn(
   const paths = new Set([
     ...keys.flatMap((key) => pathBelow(path, key) ?? []),
     ...movedKeys(source, keys, stored),
+    // Earlier releases still have a key that has left the project.
+    ...stored.withheldOf(source).filter((below) => !existsSync(join(path, below))),
   ]);
   const rules = { context: project.directory, dockerfile: undefined, dockerfileInline: '' };
   const refusal = keys.flatMap((key) => {
@@ -81,11 +83,11 @@ export function rotationWarnings(
   const staying = sent.filter((below) => deleted?.includes(below) === false);
   return [
     `an earlier deploy sent ${source.name} with the secrets in ${pathsText(sent)}. Rotate them: the services ` +
-      'could read and serve them, and a rollback to an earlier release sends them again',
+      'could read and serve them, and earlier releases still contain them',
     ...(staying.length === 0
       ? []
       : [
-          `volume ${stored.volumeOf(source)} may keep ${pathsText(staying)}, because a container has changed the ` +
+          `volume ${stored.volumeOf(source)} may keep ${pathsText(staying)} if a container has changed the ` +
             'file, or the node is down or needs an upgrade. Delete it with "skein exec"',
         ]),
   ];

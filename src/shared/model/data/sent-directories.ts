@@ -1,6 +1,7 @@
 /** Compares the files that specs send into the volumes of their stack's directories. */
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
 import type { SecretReference } from '../../wire/gen/types.ts';
+import { LABELS } from '../labels/table.ts';
 import { cleanPath, mountsOf } from '../tasks/docker-socket.ts';
 import { archivesOf, isSentDirectory } from './sent-archives.ts';
 
@@ -43,3 +44,7 @@ export const contestedTargets = (
       ? target
       : [],
   );
+
+/** In the container: the key files that the service's read-only directories leave out (KEYF8). */
+export const withheldPathsOf = (spec: ServiceSpec | undefined): readonly string[] =>
+  spec?.annotations.labels[LABELS.withheld.key]?.split('\n') ?? [];

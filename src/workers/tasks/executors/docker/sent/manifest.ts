@@ -43,6 +43,8 @@ export type Manifest = {
   readonly sent: ReadonlyMap<string, PathRecord>;
   readonly senders: readonly Sender[];
   readonly claim: Claim | undefined;
+  /** The key files that no archive up to this time may write. */
+  readonly withheld?: { readonly ms: number; readonly paths: readonly string[] } | undefined;
 };
 
 export const NO_MANIFEST: Manifest = {
@@ -92,6 +94,15 @@ export function addedAfter(outline: Outline, sent: Manifest['sent']): ReadonlyMa
         : [],
     ),
   );
+}
+
+/** A path leaves the list only if a later archive has it, so a rollback brings no key file back (KEYF7). */
+export function withheldAfter({ withheld }: Manifest, outline: Outline): Manifest['withheld'] {
+  const { keysMs: ms = 0, withheld: added = [] } = outline[0]?.about ?? {};
+  if (withheld !== undefined && ms <= withheld.ms) return withheld;
+  const listed = new Set([...(withheld?.paths ?? []), ...added]);
+  const paths = [...listed].filter((key) => outline.every(({ path }) => path !== key));
+  return paths.length === 0 ? undefined : { ms, paths };
 }
 
 export const signaturesIn = (record: PathRecord | undefined): readonly string[] =>
@@ -150,12 +161,14 @@ export function parseManifest(text: string): Manifest {
   } catch {
     return NO_MANIFEST;
   }
-  const { archive, sent, senders, claim } = isRecord(value) ? value : {};
+  const { archive, sent, senders, claim, withheld } = isRecord(value) ? value : {};
+  const { ms, paths } = isRecord(withheld) ? withheld : {};
   if (!isText(archive) || !Array.isArray(sent) || !Array.isArray(senders)) return NO_MANIFEST;
   return {
     archive,
     sent: new Map(sent.flatMap(parseRecord)),
     senders: senders.filter(isSender),
     claim: isClaim(claim) ? claim : undefined,
+    ...(typeof ms === 'number' && isTexts(paths) && { withheld: { ms, paths } }),
   };
 }
