@@ -7,13 +7,18 @@
  * engine plugins, so a fact travels there as a made-up plugin: `type` says which fact it is, and
  * `name` holds its value. A fact with several values has several entries. The real plugins
  * (`Volume`, `Network`, `Log`) are in the same list, and `node inspect` shows all of them. The
- * abilities that nodes report as engine labels are in ../labels/nodes.ts.
+ * network abilities of a node, such as encryption, are facts too. Those that a placement
+ * constraint needs are engine labels instead, in ../labels/nodes.ts.
  *
  * The executor, the mesh and the agent each add their facts. The agent collects the description
  * every 20 seconds, or when a part asks it to, and opens its session again if it has changed. The
  * leader then stores it in the node, so every manager and client can read it and a new leader has
  * nothing to ask. Each change costs a raft write, so a fact holds a level, such as `low`, and not
  * a measurement.
+ *
+ * A node also times its own faults. When its Docker Engine stops answering, it reports `engineDown`
+ * and the runtime `none`, which keeps new tasks away under any leader. After a grace period it
+ * reports `engineLost`, and the leader may replace its tasks. An election thus resets no timer.
  *
  * A fault ends when its fact is absent. But a fact is also absent from a Docker Engine, which is
  * recognised by having no `Runtime`, and from a version that does not know it. A node that is down
