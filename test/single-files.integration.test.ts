@@ -268,9 +268,10 @@ const VOLUMES = {
 };
 const FILES = { 'app.db': SQLITE, settings: 'a', 'directory/a': 'a', 'site/a': 'a', key: 'a' };
 
+// A database file never gets a second writer, because its old task stops first (BIND19).
 for (const source of Object.values(SOURCES)
   .flat()
-  .filter((each) => each !== '')) {
+  .filter((each) => each !== '' && each !== './app.db:')) {
   test(`[CHG23] a second writer on ${source}/data is a dangerous change`, async (t) => {
     const { checkout, reportWrite } = await open(t);
     const { deploy } = checkout(FILES);
