@@ -15,6 +15,12 @@ export const START_TIMEOUT_LABEL = LABELS.startTimeout.key;
 /** A service label: another service waits for its image's health check. Not below `com.skein.`, like `EXPOSED_LABEL`. */
 export const AWAITED_HEALTHY_LABEL = LABELS.awaitedHealthy.key;
 
+/** A service label: another service waits for it to complete, so no health check counts. */
+export const AWAITED_COMPLETED_LABEL = LABELS.awaitedCompleted.key;
+
+/** A container label, so that a change reaches the running tasks. Older nodes replace an unhealthy worker without it. */
+export const UNHEALTHY_LABEL = LABELS.unhealthy.key;
+
 const START_TIMEOUT_MS = 300_000;
 
 export const startTimeoutMsOf = (labels: Labels): number =>

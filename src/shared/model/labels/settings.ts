@@ -130,6 +130,11 @@ export const SETTINGS = {
     value: 'A duration',
     meaning: '[`x-skein.start_timeout`](deploy-rules.md#start-timeout)',
   }),
+  unhealthy: label('skein.unhealthy', ['container'], {
+    deployer: true,
+    value: '`replace`',
+    meaning: '[`x-skein.unhealthy`](health-check-rules.md#which-unhealthy-tasks-are-replaced)',
+  }),
   updateDefaults: label('com.skein.update-defaults', ['service'], {
     deployer: true,
     value: '`routed`, `routed-action`, `order`, `routed-action,order`',

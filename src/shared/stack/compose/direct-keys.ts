@@ -21,7 +21,7 @@ import { type DirectKey, directKey } from './direct-key.ts';
 import { HOST_KEYS } from './host-keys.ts';
 import { entriesOf } from './trees.ts';
 import { ROUTES_KEY } from './route-key.ts';
-import { START_TIMEOUT_LABEL } from '../../model/readiness.ts';
+import { START_TIMEOUT_LABEL, UNHEALTHY_LABEL } from '../../model/readiness.ts';
 import { parseTimerMs } from '../../model/quantities.ts';
 import {
   CPU_SHARES_EXPECTED,
@@ -60,6 +60,11 @@ export const DIRECT_KEYS: Readonly<Record<string, DirectKey>> = {
   'x-skein.routes': ROUTES_KEY,
   'x-skein.start_timeout': directKey(timeout, (writer, text) =>
     writer.add(LISTS.labels, [[START_TIMEOUT_LABEL, text]]),
+  ),
+  'x-skein.unhealthy': directKey(word('replace'), (writer, action) =>
+    writer.edit([], (spec) =>
+      withContainer(spec, { labels: { ...containerOf(spec).labels, [UNHEALTHY_LABEL]: action } }),
+    ),
   ),
   'x-skein.logs': directKey(keys({ store: flag }), (writer, { store }) => {
     if (store === false) writer.add(LISTS.labels, [[LOG_STORE_LABEL, 'false']]);

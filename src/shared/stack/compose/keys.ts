@@ -139,7 +139,7 @@ export const SERVICE_KEYS: Readonly<Record<string, KeySupport>> = {
   healthcheck: same(
     'healthcheck',
     differs(
-      'An unhealthy container is stopped and replaced. See [health checks](../deploy/health-checks.md)',
+      'An unhealthy container that listens on a port is replaced. See [health checks](../deploy/health-checks.md)',
     ),
   ),
   mem_swappiness: same('mem_swappiness', SWAP),

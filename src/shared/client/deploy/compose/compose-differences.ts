@@ -75,7 +75,7 @@ export const DIFFERENCES = {
     applies: ({ annotations }) => !(DEFAULTS_LABEL in annotations.labels),
   },
   'unhealthy-replaced': {
-    text: 'a task that keeps failing its health check is replaced; for a slow start, raise x-skein.start_timeout (5m)',
+    text: 'a task that listens on a port and keeps failing its health check is replaced; for a slow start, raise x-skein.start_timeout (5m)',
     applies: hasHealthCheck,
   },
   'waits-for-health': {
@@ -87,7 +87,7 @@ export const DIFFERENCES = {
       ),
   },
   'engine-checks': {
-    text: "on a Docker Engine node or an older one, a task has no start_timeout, and its service's name leads to it only once it is healthy",
+    text: "on a Docker Engine node or an older one, any unhealthy task is stopped, a task has no start_timeout, and its service's name leads to it only once it is healthy",
     applies: (spec, { current }) => hasHealthCheck(spec) && current.nodes.some(supervisesPartly),
   },
   'files-copied': {

@@ -1,10 +1,15 @@
-/** Stores with a service what decides its order and readiness, and only its file shows: `build`, `expose` (SVC94) and `service_healthy` (DOC122). */
+/** Stores with a service what decides its order and readiness, and only its file shows: `build`, `expose` (SVC94) and the conditions on which others await it (DOC122, DOC200). */
 import { SOURCE_LABEL } from '../../../model/images/built.ts';
 import { isJob } from '../../../model/checks/service-checks.ts';
 import { type Need, needsOf } from '../../../model/depends-on.ts';
-import { AWAITED_HEALTHY_LABEL, hasHealthCheck } from '../../../model/readiness.ts';
-import { EXPOSED_LABEL } from '../../../model/services/declared-ports.ts';
+import {
+  AWAITED_COMPLETED_LABEL,
+  AWAITED_HEALTHY_LABEL,
+  hasHealthCheck,
+} from '../../../model/readiness.ts';
+import { declaresPort, EXPOSED_LABEL } from '../../../model/services/declared-ports.ts';
 import { withServiceLabel } from '../../../model/services/job-runs.ts';
+import { isServer } from '../../../model/services/servers.ts';
 import type { ServiceSpec } from '../../../wire/gen/specs.ts';
 import type { Draft } from '../draft.ts';
 
@@ -22,9 +27,10 @@ const withLabels = (
 ): ServiceSpec =>
   FILE_LABELS.reduce((labelled, key) => withServiceLabel(labelled, key, values[key]), spec);
 
-function isAwaitedHealthy(spec: ServiceSpec, { desired: { services, selection } }: Draft): boolean {
+function isAwaited(spec: ServiceSpec, as: Need['condition'], { desired }: Draft): boolean {
+  const { services, selection } = desired;
   const isNeed = ({ name, condition }: Need): boolean =>
-    name === spec.annotations.name && condition === 'healthy';
+    name === spec.annotations.name && condition === as;
   return [...services, ...(selection?.others ?? []), ...(selection?.pending ?? [])].some(
     ({ annotations }) => needsOf(annotations.labels).some(isNeed),
   );
@@ -33,14 +39,21 @@ function isAwaitedHealthy(spec: ServiceSpec, { desired: { services, selection } 
 export function withFileLabels(spec: ServiceSpec, draft: Draft): ServiceSpec {
   if (isJob(spec)) return spec;
   const isBuilt = draft.desired.composeOnly?.[spec.annotations.name]?.isBuilt === true;
-  const isAwaited = !hasHealthCheck(spec) && isAwaitedHealthy(spec, draft);
-  return withLabels(spec, {
+  const hasCheck = hasHealthCheck(spec);
+  const labelled = withLabels(spec, {
     [SOURCE_LABEL]: isBuilt ? 'build' : 'image',
     [EXPOSED_LABEL]: exposedPortsOf(spec, draft).join(',') || undefined,
-    [AWAITED_HEALTHY_LABEL]: isAwaited ? 'true' : undefined,
+    [AWAITED_HEALTHY_LABEL]: !hasCheck && isAwaited(spec, 'healthy', draft) ? 'true' : undefined,
   });
+  const isCheckedJob =
+    (hasCheck || declaresPort(labelled)) && !isServer(spec) && isAwaited(spec, 'completed', draft);
+  return withServiceLabel(labelled, AWAITED_COMPLETED_LABEL, isCheckedJob ? 'true' : undefined);
 }
 
 /** For comparing with the stored spec: a service of an older version gets the labels only with another change. */
-export const withStoredFileLabels = (spec: ServiceSpec, stored: ServiceSpec): ServiceSpec =>
-  SOURCE_LABEL in stored.annotations.labels ? spec : withLabels(spec, {});
+export function withStoredFileLabels(spec: ServiceSpec, { annotations }: ServiceSpec): ServiceSpec {
+  const known = SOURCE_LABEL in annotations.labels ? spec : withLabels(spec, {});
+  return AWAITED_COMPLETED_LABEL in annotations.labels
+    ? known
+    : withServiceLabel(known, AWAITED_COMPLETED_LABEL, undefined);
+}

@@ -16,7 +16,7 @@ import { type Json, messageJson } from '../../../spec/message-json.ts';
 import { BUILD_LABEL, SOURCE_LABEL } from '../../../model/images/built.ts';
 import { withoutPrivateValues } from '../../../model/routes/route-options.ts';
 import { isFallbackLabel, ROUTE_LABEL_PREFIX } from '../../../model/routes/http-routes.ts';
-import { AWAITED_HEALTHY_LABEL } from '../../../model/readiness.ts';
+import { AWAITED_COMPLETED_LABEL, AWAITED_HEALTHY_LABEL } from '../../../model/readiness.ts';
 import { EXPOSED_LABEL } from '../../../model/services/declared-ports.ts';
 import { isPart } from '../../../model/data/sent-archives.ts';
 import { parseStoredImage } from '../../../model/images/stored-images.ts';
@@ -38,6 +38,7 @@ const FOLLOWING = new Set([
   GROUP_CONSTRAINTS_LABEL,
   GROUP_RESERVATIONS_LABEL,
   RESTART_DEFAULT_LABEL,
+  AWAITED_COMPLETED_LABEL,
   ONE_HOST_LABEL,
   SKIPPED_JOBS_LABEL,
 ]);
@@ -50,6 +51,7 @@ const WORDS: ReadonlyMap<string, string> = new Map([
   [`labels.${EXPOSED_LABEL}`, 'expose'],
   [`labels.${AWAITED_HEALTHY_LABEL}`, 'awaited as healthy'],
   [`labels.${LABELS.cpuShares.key}`, 'cpu_shares'],
+  [`labels.${LABELS.unhealthy.key}`, 'x-skein.unhealthy'],
 ]);
 
 /** Text that Skein only passes on to a program, and into which files put passwords (VAL1). */

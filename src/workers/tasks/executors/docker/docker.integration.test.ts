@@ -541,6 +541,27 @@ describe('docker', { skip: skip ?? false }, () => {
     assert.doesNotMatch(await workerEnd, /unhealthy/);
   });
 
+  test('[DOC201] an unhealthy task is stopped only if it has listened on a port', async () => {
+    const labels = { [DEFAULTS_LABEL]: COMPOSE_DEFAULTS };
+    for (const [program, expected] of [
+      ['sleep 600', /^temporary: dockerexec: unhealthy container/],
+      ['httpd -f -p 8080', /^fatal: dockerexec: unhealthy container/],
+    ] as const) {
+      const container = {
+        ...probe('test ! -e /tmp/sick'),
+        ...shell(`trap "exit 0" TERM; ${program} & wait`),
+      };
+      await using controller = make(
+        taskOf(container, { serviceAnnotations: { name: 'a', labels } }),
+      );
+      assert.equal(await startResultOf(controller), 'done: ');
+      const running = ownEngine().docker.getContainer((await inspect(controller)).Id);
+      await (await running.exec({ Cmd: ['touch', '/tmp/sick'] })).start({});
+      assert.match(await resultOf(controller.wait(go())), expected);
+      await controller.shutdown(go());
+    }
+  });
+
   const DEPENDENCIES: Dependencies = {
     secret: (id) => Secret.create({ id, spec: { data: Buffer.from('hush') } }),
     config: (id) =>

@@ -373,8 +373,9 @@ export class ProcessController implements Controller {
     return { exitCode };
   }
 
-  /** Starts the health check of a running task, if its spec has one. */
+  /** Starts the health check of a running task, if its spec has one and it is no job. */
   #watchHealth(): Health | undefined {
+    if (this.#task.jobIteration !== undefined) return undefined;
     const { healthcheck } = this.#spec;
     const command = checkOf(healthcheck?.test);
     if (healthcheck === undefined || command === undefined || this.#live === undefined)
