@@ -4,7 +4,6 @@
  * Delete an entry to see the tests find it.
  */
 const EXCUSED_HARMS = [
-  'the rollback of --atomic starts an older image on upgraded data',
   'a task starts on another node without what a container wrote to a sent directory',
   'an update leaves an anonymous volume behind, and is no dangerous change',
   "further replicas of a service with Swarm's defaults get separate data",

@@ -10,6 +10,7 @@ import { planRollback } from '../../../src/shared/client/deploy/rollback/rollbac
 import { FACTS } from '../../../src/shared/model/nodes/facts.ts';
 import { withContainer } from '../../../src/shared/spec/edit.ts';
 import { ReportMountsRequest } from '../../../src/shared/wire/gen/mounts.ts';
+import type { ApiToken } from '../../../src/shared/wire/gen/tokens.ts';
 import { NodeDescription } from '../../../src/shared/wire/gen/types.ts';
 import { api, imageOf, Shop, stackWith, web } from './shop.ts';
 
@@ -38,28 +39,12 @@ async function withImageVolume(isWritten = true, tag = '1'): Promise<Shop> {
   return shop;
 }
 
-async function upgradeLine(shop: Shop, services: object): Promise<string> {
-  const plan = await shop.nodes.during(planDeploy(shop.connect(), stackWith(services)));
+async function upgradeLine(shop: Shop, services: object, atomic = false): Promise<string> {
+  const plan = await shop.nodes.during(planDeploy(shop.connect(), stackWith(services), { atomic }));
   assert.equal(plan.dangers, undefined);
   const lines = plan.changes.flatMap(({ details = [] }) => details);
   return lines.filter((line) => line.startsWith('an upgrade')).join();
 }
-
-/** What the plan of a deploy with `--atomic` says about old images. */
-async function atomicLines(
-  shop: Shop,
-  services: object,
-  cluster = shop.connect(),
-): Promise<string> {
-  const options = { atomic: true, prune: true };
-  const plan = await shop.nodes.during(planDeploy(cluster, stackWith(services), options));
-  assert.ok(!plan.dangers?.some(({ code }) => code === 'downgrade'));
-  assert.doesNotMatch(JSON.stringify(plan.changes), /not undone/);
-  return (plan.warnings ?? []).filter((text) => text.includes('--atomic')).join('\n');
-}
-
-const RETURNS =
-  /^[^\n]*--atomic returns service shop_db to its old image db:1 of release 1,[^\n]*$/;
 
 /** The services that `stack rollback` and `service rollback` warn about. */
 async function downgraded(shop: Shop, service = 'shop_db'): Promise<string[]> {
@@ -111,22 +96,27 @@ for (const [where, open, dbOf] of [
     assert.match(result, /its data was not rolled back \(/);
   });
 
-  test(`[RLS130] --atomic says before and afterwards that the old image returns to ${where}`, async () => {
-    const shop = await open();
-    assert.match(await atomicLines(shop, failing), RETURNS);
-    assert.match(
-      await shop.deploy(failing, { atomic: true }),
-      /rolled back to release 1\nservice shop_db has its old image again, on data [^\n]*$/,
-    );
-    assert.equal(shop.image('db'), 'db:1');
+  test(`[RLS130] --atomic keeps the upgrade of a database in ${where}, as the plan says`, async () => {
+    for (const isDetached of [false, true]) {
+      const shop = await open();
+      assert.match(await upgradeLine(shop, failing, true), /not undone/);
+      const result = await shop.deploy(failing, { atomic: true, isDetached });
+      if (!isDetached)
+        assert.match(result, /back to release 1\nshop_db keeps its new image[^\n]*$/);
+      await shop.settle();
+      assert.deepEqual(shop.running, ['api:1', 'db:2', 'web:1']);
+      assert.equal(shop.history[1], 'failed (rolled back, except shop_db)');
+    }
   });
 
-  test(`[RLS130] --atomic warns of an upgrade in ${where} that a failed release has kept`, async () => {
-    const shop = await open();
-    await shop.deploy(failing);
-    assert.match(await atomicLines(shop, failing), RETURNS);
-    await shop.deploy(failing, { atomic: true });
-    assert.equal(shop.image('db'), 'db:1');
+  test(`[RLS130] --atomic returns the old image to ${where} if the new one exits, or with the failure action rollback`, async () => {
+    const chosen = { ...failing, db: { ...dbOf('2'), ...ROLLS_BACK } };
+    for (const services of [{ db: dbOf('crash') }, chosen]) {
+      const shop = await open();
+      if (services === chosen) assert.equal(await upgradeLine(shop, services, true), '');
+      assert.match(await shop.deploy(services, { atomic: true }), /^rolled-back/);
+      assert.deepEqual(shop.running, ['api:1', 'db:1', 'web:1']);
+    }
   });
 
   test(`[CHG40] a rollback over the upgrade of a database in ${where} is dangerous`, async () => {
@@ -150,47 +140,83 @@ const EARLIER: Readonly<Record<string, (shop: Shop) => Promise<unknown>>> = {
   },
 };
 
+/** Fails a deploy with `--atomic`, and asserts that the first image does not start. */
+async function failAtomically(shop: Shop, services: object, token?: ApiToken): Promise<string> {
+  const started: string[] = [];
+  const { onStart } = shop.nodes;
+  shop.nodes.onStart = (engine, container) => {
+    started.push(imageOf(container.task));
+    onStart(engine, container);
+  };
+  const failing = { web: web('1'), api: api('crash'), ...services };
+  const result = await shop.deploy(failing, { atomic: true, prune: true, ...(token && { token }) });
+  await shop.settle();
+  assert.ok(!started.includes('db:1'), result);
+  return result;
+}
+
 for (const [earlier, upgrade] of Object.entries(EARLIER)) {
-  test(`[RLS130] --atomic warns after ${earlier}, whether the file keeps, renames or drops the database`, async () => {
-    const shop = await Shop.open({ db: db('1') });
-    await upgrade(shop);
-    const { db: store, ...others } = UPGRADED;
-    for (const services of [UPGRADED, { ...others, store }, others])
-      assert.match(await atomicLines(shop, services), RETURNS);
-    await shop.settle();
+  test(`[RLS130] --atomic keeps the upgrade of ${earlier}, whether the file keeps, renames, breaks or drops the database`, async () => {
+    for (const services of [{ db: db('2') }, { store: db('2') }, { db: db('crash') }, {}]) {
+      const shop = await Shop.open({ db: db('1') });
+      await upgrade(shop);
+      await shop.settle();
+      const result = await failAtomically(shop, services);
+      assert.deepEqual(shop.running, ['api:1', 'db:2', 'web:1'], result);
+    }
   });
 }
 
-for (const [role, expected] of [
-  ['deployer', RETURNS],
-  ['viewer', /^cannot tell .* release 1$/],
-] as const) {
-  test(`[RLS130] --atomic warns a ${role}, also with the failure action rollback`, async () => {
-    const shop = await Shop.open({ db: db('1') });
-    const { secret, token } = secretFor(newBearer(), { name: 'ci', role, stack: 'shop' });
-    await shop.nodes.write((tx) => void tx.secrets.create(secret));
-    const services = { ...UPGRADED, db: { ...db('2'), ...ROLLS_BACK } };
-    assert.match(await atomicLines(shop, services, shop.connect(shop.callsOf(token))), expected);
-  });
-}
+test("[RLS130] a deployer's --atomic keeps an upgrade too", async () => {
+  const shop = await Shop.open({ db: db('1') });
+  const { secret, token } = secretFor(newBearer(), { name: 'ci', role: 'deployer', stack: 'shop' });
+  await shop.nodes.write((tx) => void tx.secrets.create(secret));
+  assert.match(await failAtomically(shop, { db: db('2') }, token), /^rolled-back/);
+});
 
-test('[RLS130] --atomic warns of a database that was removed only if a release had upgraded it', async () => {
+test('[RLS130] --atomic leaves the release if its upgrade has changed more than the image', async () => {
+  const shop = await Shop.open({ db: db('1') });
+  const result = await failAtomically(shop, { db: { ...db('2'), environment: { A: 'b' } } });
+  assert.match(result, /^paused: [^]*release 2 stays: shop_db keeps its new image/);
+});
+
+test('[RLS130] --atomic brings a removed database back only if no release had upgraded it', async () => {
   for (const [tag, expected] of [
-    ['2', RETURNS],
-    ['1', /^$/],
+    ['2', undefined],
+    ['1', 'db:1'],
   ] as const) {
     const shop = await Shop.open({ db: db('1') });
     await shop.deploy({ db: db(tag), api: api('crash') });
     const serviceId = shop.nodes.service('shop_db')?.id ?? assert.fail();
     await shop.nodes.during(shop.connect().control.RemoveService({ serviceId }));
-    assert.match(await atomicLines(shop, { web: web('1'), api: api('2') }), expected);
+    await shop.deploy({ web: web('1'), api: api('crash') }, { atomic: true });
+    assert.deepEqual([shop.image('db'), shop.image('api')], [expected, 'api:1']);
   }
 });
 
-test('[RLS130] --atomic does not warn once the upgrade has succeeded', async () => {
+test('[RLS130] the leader keeps the upgrade when it finishes the rollback of --atomic', async () => {
   const shop = await Shop.open({ db: db('1') });
-  assert.equal(await shop.deploy(UPGRADED), 'ok');
-  assert.equal(await atomicLines(shop, { ...UPGRADED, api: api('2') }), '');
+  const endsAfter = (): boolean => shop.history.length === 3;
+  await shop.deploy({ db: db('2'), api: api('crash') }, { atomic: true, endsAfter });
+  await shop.settle();
+  assert.deepEqual(shop.running, ['api:1', 'db:2', 'web:1']);
+});
+
+const built = (tag: string, more: object): object => ({ ...db(tag), build: '.', ...more });
+
+test('[RLS171] a built image is an upgrade only without a route, on a volume that no routed service mounts', async () => {
+  const reader = { web: { ...web('1'), volumes: ['data:/data:ro'] } };
+  for (const [own, others, expected] of [
+    [{}, {}, 'db:2'],
+    [{}, reader, 'db:1'],
+    [{ 'x-skein': { routes: [{ host: 'db.test', port: 80, tls: 'off' }] } }, {}, 'db:1'],
+  ] as const) {
+    const shop = await Shop.open({ db: built('1', own), ...others });
+    const failing = { db: built('2', own), api: api('crash') };
+    assert.equal((await upgradeLine(shop, failing)) !== '', expected === 'db:2');
+    assert.match(await shop.deploy(failing), /^rolled-back/);
+    assert.equal(shop.image('db'), expected);
+  }
 });
 
 test("[CHG10] a moved tag is a danger for an image's volume that has been written to", async () => {

@@ -69,7 +69,8 @@ export class StackDeployCommand extends ClientCommand {
     ...buildFlags,
     'images-from': imagesFromFlag,
     atomic: Flags.boolean({
-      description: 'If a service fails, return the whole stack to its last successful release',
+      description:
+        'If a service fails, return the stack to its last successful release, apart from image upgrades',
       exclusive: ['detach'],
     }),
     ...releaseFlags,

@@ -13,8 +13,7 @@ import type { Store } from '../../cluster/store/transaction.ts';
 import { withGuardExplained } from '../../workloads/volumes/guard.ts';
 import { MOVE_FAILED } from '../../../shared/model/placement/rebalance.ts';
 import { timestampOf } from '../../../shared/model/time.ts';
-import { EXITED_WAITING_LABEL } from '../../../shared/model/tasks/task-cause.ts';
-import { isWaitingExit } from './core/waiting-exits.ts';
+import { exitLabelOf } from './waiting-exits.ts';
 import { Traffic } from './traffic.ts';
 
 export const STATUS_WRITER = {
@@ -124,9 +123,10 @@ export class StatusWriter {
       if (row.state > status.state) return;
       if (row.state === status.state && sameReport(row.status(), status)) return;
       const applied = { ...status, appliedBy: nodeId, appliedAt };
-      if (isWaitingExit(tx, row, status, atMs)) {
+      const label = exitLabelOf(tx, row, status, atMs);
+      if (label !== undefined) {
         const task = row.toTask();
-        const labels = { ...task.annotations.labels, [EXITED_WAITING_LABEL]: 'true' };
+        const labels = { ...task.annotations.labels, [label]: 'true' };
         tx.tasks.update({ ...task, status: applied, annotations: { ...task.annotations, labels } });
       } else tx.tasks.patch(taskId, { status: applied }, place);
     });

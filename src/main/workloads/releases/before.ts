@@ -1,5 +1,7 @@
-/** What was already wrong with a stack when a release began (RLS17, RLS18). */
+/** What was already wrong with a stack when a release began (RLS17, RLS18), and what had finished (RLS170). */
 import { jobTest } from '../../../shared/model/services/releases.ts';
+import { runsToEnd } from '../../../shared/model/services/run-outcome.ts';
+import { isServer } from '../../../shared/model/services/servers.ts';
 import { isStopped } from '../../../shared/model/stopped.ts';
 import { recoveryMs } from '../../../shared/model/tasks/outlive.ts';
 import { wasInterrupted } from '../../../shared/model/tasks/task-cause.ts';
@@ -43,6 +45,26 @@ export function failingServices(view: View, { stack, time }: Release): string[] 
   const isJob = jobTest(services.map(({ spec }) => spec));
   return services
     .filter((service) => !isJob(service.spec) && isFailing(view, service, millisOf(time)))
+    .map(({ spec }) => spec.annotations.name);
+}
+
+/** Failed tasks do not count, because a version that has failed since does not make the earlier one due again. */
+function hasFinished(view: View, { id, spec }: Service): boolean {
+  if (!runsToEnd(spec) || isServer(spec)) return false;
+  const started = view.tasks
+    .byService(id)
+    .filter(({ state }) => state >= TaskState.STARTING && state <= TaskState.SHUTDOWN)
+    .toSorted((a, b) => b.createdAtMs - a.createdAtMs);
+  const bySlot = Map.groupBy(started, ({ slot, nodeId }) => slot || nodeId);
+  return bySlot.size > 0 && bySlot.values().every(([last]) => last?.state === TaskState.COMPLETE);
+}
+
+/** The names of the services that are no jobs, and have done their work. */
+export function finishedServices(view: View, stack: string): string[] {
+  const services = servicesOf(view, stack);
+  const isJob = jobTest(services.map(({ spec }) => spec));
+  return services
+    .filter((service) => !isJob(service.spec) && hasFinished(view, service))
     .map(({ spec }) => spec.annotations.name);
 }
 

@@ -23,16 +23,15 @@ function findingOf(spec: ServiceSpec): Finding {
  *
  * @param stored the services that `restored` replaces, under whatever names
  */
-export function downgradedAmong(
+function downgradedAmong(
   stored: readonly ServiceSpec[],
   restored: readonly ServiceSpec[],
   reports: Reports,
-  isExempt: (stored: ServiceSpec) => boolean = () => false,
 ): ServiceSpec[] {
   const isJob = jobTest(stored);
   const returning = restored.filter((spec) => !stored.some((each) => keepsImage(spec, each)));
   const earlier = stored
-    .filter((spec) => !isJob(spec) && !isRun(spec.annotations) && !isExempt(spec))
+    .filter((spec) => !isJob(spec) && !isRun(spec.annotations) && !choosesRollback(spec))
     .filter((spec) => !restored.some((each) => keepsImage(each, spec)))
     .flatMap((spec) => earlierWritersOf(spec, returning, reports));
   return [...new Set(earlier)];
@@ -42,4 +41,4 @@ export const downgrades = (
   stored: readonly ServiceSpec[],
   restored: readonly ServiceSpec[],
   reports: Reports,
-): Finding[] => downgradedAmong(stored, restored, reports, choosesRollback).map(findingOf);
+): Finding[] => downgradedAmong(stored, restored, reports).map(findingOf);

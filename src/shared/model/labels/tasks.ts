@@ -22,6 +22,10 @@ export const TASKS = {
   exitedWaiting: label('com.skein.exited-waiting', ['task'], {
     meaning: 'It exited while a service that it may need was starting, which fails no update',
   }),
+  failedInDeploy: label('com.skein.failed-in-deploy', ['task'], {
+    meaning:
+      'It failed during its own deploy and its service has [no `restart`](../reference/health-check-rules.md#without-restart), so no task follows it',
+  }),
   movedFrom: label('com.skein.moved-from', ['task', 'container'], {
     meaning: 'The task that this one replaced in a [move](../deploy/placement.md#rebalance-tasks)',
   }),

@@ -2,6 +2,7 @@
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
 import { RestartPolicyRestartCondition } from '../../wire/gen/types.ts';
 import { LABELS } from '../labels/table.ts';
+import { isUnchecked } from './monitor.ts';
 
 /** The condition `on-failure` is a default, so the user has not said that the program may finish. */
 export const RESTART_DEFAULT_LABEL = LABELS.restartDefault.key;
@@ -9,6 +10,13 @@ export const RESTART_DEFAULT_LABEL = LABELS.restartDefault.key;
 export const hasDefaultRestart = ({ annotations, task }: ServiceSpec): boolean =>
   RESTART_DEFAULT_LABEL in annotations.labels &&
   task.restart?.condition === RestartPolicyRestartCondition.ON_FAILURE;
+
+/** Whether nothing shows that the service is a server, so that a failure during its own deploy is final (MNG200). */
+export const isTriedOnce = (spec: ServiceSpec): boolean =>
+  hasDefaultRestart(spec) && isUnchecked(spec);
+
+/** Marks the task with that failure. */
+export const FAILED_IN_DEPLOY_LABEL = LABELS.failedInDeploy.key;
 
 /**
  * A task without `restart` that exits with 0 after this long was probably a server (MNG15). A service that runs once has

@@ -146,7 +146,7 @@ export const SERVICE_KEYS: Readonly<Record<string, KeySupport>> = {
   memswap_limit: same('memswap_limit', SWAP),
   depends_on: rule(
     differs(
-      'The replacement of a crashed task waits while a dependency is down. `restart: true` is ignored with a warning. See [dependencies](../deploy/jobs.md#dependencies)',
+      'The replacement of a crashed task also waits for a dependency that is starting, and for a migration. `restart: true` is ignored with a warning. See [dependencies](../deploy/jobs.md#dependencies)',
     ),
   ),
   env_file: rule(see('variables', 'secret-rules.md#variables-in-a-compose-file')),

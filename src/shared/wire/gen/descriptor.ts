@@ -3153,6 +3153,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['superseded', 'superseded', 8, 'string', 'repeated'],
     ['failing', 'failing', 9, 'string', 'repeated'],
     ['retired', 'retired', 10, 'string', 'repeated'],
+    ['finished', 'finished', 11, 'string', 'repeated'],
   ],
   'skein.v1.Release': [
     ['stack', 'stack', 1, 'string', 'optional'],

@@ -515,9 +515,10 @@ export type ReleaseCheck = {
   readonly superseded: readonly string[];
   readonly failing: readonly string[];
   readonly retired: readonly string[];
+  readonly finished: readonly string[];
 };
 
-const KNOWN_ReleaseCheck: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8, 9, 10]);
+const KNOWN_ReleaseCheck: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11]);
 export const ReleaseCheck: Codec<ReleaseCheck> = {
   name: 'skein.v1.ReleaseCheck',
   create(init: Init<ReleaseCheck> = {}): ReleaseCheck {
@@ -532,12 +533,17 @@ export const ReleaseCheck: Codec<ReleaseCheck> = {
       superseded: [...(init.superseded ?? [])],
       failing: [...(init.failing ?? [])],
       retired: [...(init.retired ?? [])],
+      finished: [...(init.finished ?? [])],
     };
   },
   encode: (message) => encodeWith(ReleaseCheck.write, message),
   decode: (bytes) => decodeWith('skein.v1.ReleaseCheck', ReleaseCheck.read, bytes),
   write(w: Writer, m: ReleaseCheck): void {
     let mark = 0;
+    for (let i = m.finished.length - 1; i >= 0; i -= 1) {
+      w.string(m.finished[i]!);
+      w.varint(90);
+    }
     for (let i = m.retired.length - 1; i >= 0; i -= 1) {
       w.string(m.retired[i]!);
       w.varint(82);
@@ -595,6 +601,7 @@ export const ReleaseCheck: Codec<ReleaseCheck> = {
     const _superseded: string[] = [];
     const _failing: string[] = [];
     const _retired: string[] = [];
+    const _finished: string[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -630,6 +637,9 @@ export const ReleaseCheck: Codec<ReleaseCheck> = {
         case 82:
           _retired.push(r.string());
           break;
+        case 90:
+          _finished.push(r.string());
+          break;
         default:
           r.skip(tag, KNOWN_ReleaseCheck);
       }
@@ -645,6 +655,7 @@ export const ReleaseCheck: Codec<ReleaseCheck> = {
       superseded: _superseded,
       failing: _failing,
       retired: _retired,
+      finished: _finished,
     };
   },
 };

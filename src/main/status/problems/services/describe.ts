@@ -142,7 +142,10 @@ function wordsOf(subject: Subject, { code, taskId, failure }: Finding): Words {
   if (failure !== undefined) {
     const reason =
       words?.reason ?? (failure.err || 'the task exits with code 0 soon after it starts');
-    const end = failure.isFinal ? '; the restart policy allows no further attempt' : '';
+    const why = hasDefaultRestart(service.spec)
+      ? 'without "restart", a service that fails during its deploy is not tried again'
+      : 'the restart policy allows no further attempt';
+    const end = failure.isFinal ? `; ${why}` : '';
     // The command names the service: a crash loop removes this task before an alert is read.
     const other = words?.cause === 'task-failed' ? undefined : words;
     return { cause: 'task-failed', command: logs, ...other, reason: `${reason}${end}` };

@@ -44,7 +44,7 @@ function mayRestart(spec: ServiceSpec, { desired }: Draft): boolean {
 
 export const RESTART_DIFFERENCES = {
   'restarts-on-failure': {
-    text: 'a service without "restart" is restarted if it fails',
+    text: 'a service without "restart" is restarted if it fails after its deploy',
     applies: hasDefaultRestart,
     isGeneral: true,
   },

@@ -1,6 +1,10 @@
 /** Finds the services that have ended permanently without finishing their work. A deploy starts them again, as Compose does (MNG9). */
 import { hasComposeDefaults } from '../../../model/compose-defaults.ts';
-import { hasDefaultRestart, serverRunMs } from '../../../model/services/default-restart.ts';
+import {
+  FAILED_IN_DEPLOY_LABEL,
+  hasDefaultRestart,
+  serverRunMs,
+} from '../../../model/services/default-restart.ts';
 import { isAbandoned } from '../../../model/services/job-runs.ts';
 import { hasHealthCheck } from '../../../model/readiness.ts';
 import { awaitedJobs } from '../../../model/services/releases.ts';
@@ -18,7 +22,8 @@ function hasEndedEarly(spec: ServiceSpec, tasks: readonly Task[]): boolean {
   if (last === undefined || tasks.some(({ status }) => status.state < TaskState.COMPLETE))
     return false;
   const { state, timestamp } = last.status;
-  if (state === TaskState.FAILED) return givesUp(spec);
+  if (state === TaskState.FAILED)
+    return givesUp(spec) || FAILED_IN_DEPLOY_LABEL in last.annotations.labels;
   const ranMs = millisOf(timestamp) - millisOf(last.meta.createdAt);
   const ranLong = hasDefaultRestart(spec) && ranMs >= serverRunMs(hasHealthCheck(spec));
   return state === TaskState.COMPLETE && runsToEnd(spec) && (isServer(spec) || ranLong);

@@ -19,7 +19,6 @@ import { readReruns } from '../warnings/reruns.ts';
 import { planServices, type ServicesPlan } from './services.ts';
 import { type ClusterState, readState } from '../state.ts';
 import type { DesiredStack, Plan } from '../steps.ts';
-import { atomicWarnings } from './upgrades.ts';
 import { earlyJobWarnings, planVolumes } from './volumes.ts';
 import { checkChange, warningsAmong, warningText } from '../../consequences/check.ts';
 import { consequences } from '../../consequences/compare.ts';
@@ -168,9 +167,5 @@ export async function planDeploy(
   drafted.draft.warnings.push(
     ...(await earlyJobWarnings(cluster, drafted.draft, drafted.remaining)),
   );
-  if (drafted.draft.isAtomic)
-    drafted.draft.warnings.push(
-      ...(await atomicWarnings(cluster, drafted.draft, drafted.remaining)),
-    );
   return finished(drafted, [...checked, ...reruns]);
 }

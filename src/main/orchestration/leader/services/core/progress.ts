@@ -7,6 +7,7 @@ import { supervisesFully } from '../../../../../shared/model/services/container-
 import { hasHealthCheck } from '../../../../../shared/model/readiness.ts';
 import { runOutcome, RunSlots } from '../../../../../shared/model/services/run-outcome.ts';
 import { hasEnded, isDead, isWanted } from '../../../../../shared/model/states.ts';
+import { FAILED_IN_DEPLOY_LABEL } from '../../../../../shared/model/services/default-restart.ts';
 import { hasStartedLate, taskCause } from '../../../../../shared/model/tasks/task-cause.ts';
 import { isServing } from '../../../../../shared/model/tasks/task-condition.ts';
 import type { Node, Service } from '../../../../../shared/wire/gen/objects.ts';
@@ -63,6 +64,8 @@ export class Progress {
     if (this.#rules.isJob && !isFresh) return;
     if (this.#isDropped(row, node)) return;
     this.#slots.add(row, isFresh);
+    // It gets no further attempt, and Compose too would start its dependents.
+    this.hasStarted ||= isFresh && row.label(FAILED_IN_DEPLOY_LABEL) !== undefined;
     if (!isWanted(row) || hasEnded(row)) return;
     this.isBusy = true;
     // Ignore the node's state here: a task that is kept on an unreachable node still gets traffic.

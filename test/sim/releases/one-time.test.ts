@@ -1,0 +1,109 @@
+/** Services without `restart` that run once, or fail during their deploy. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { CAUSE_WORDS } from '../../../src/shared/model/tasks/task-cause.ts';
+import { api, imageOf, Shop, web } from './shop.ts';
+
+/** Images of `seed` without `crash` complete. Returns how often an image has started. */
+function countStarts({ nodes, world }: Shop): (image: string) => number {
+  const started: string[] = [];
+  const { onStart } = nodes;
+  nodes.onStart = (engine, container) => {
+    started.push(imageOf(container.task));
+    if (/^seed:\d/.test(imageOf(container.task)))
+      world.after(300, () => engine.complete(container));
+    onStart(engine, container);
+  };
+  return (image) => started.filter((each) => each === image).length;
+}
+
+function crash({ nodes }: Shop, image: string, err?: string): void {
+  const engine = nodes.engines[0] ?? assert.fail();
+  engine.crash(engine.running.find(({ task }) => imageOf(task) === image) ?? assert.fail(), err);
+}
+
+test('[MNG200] [MNG9] a service that fails in a first deploy runs once, and once more in the next', async () => {
+  for (const isDetached of [false, true]) {
+    const shop = new Shop(1n);
+    const starts = countStarts(shop);
+    await shop.nodes.open();
+    for (const expected of [1, 2]) {
+      await shop.deploy({ api: api('1'), seed: { image: 'seed:crash' } }, { isDetached });
+      await shop.settle();
+      assert.deepEqual([starts('seed:crash'), shop.history.at(-1)], [expected, 'failed']);
+    }
+  }
+});
+
+test('[MNG200] one with restart or a port is tried again, and so is one whose dependency is starting', async () => {
+  for (const more of [{ restart: 'on-failure' }, { expose: [80] }, { depends_on: ['api'] }]) {
+    const shop = new Shop(1n);
+    const starts = countStarts(shop);
+    await shop.nodes.open();
+    await shop.deploy({ api: api('1'), seed: { image: 'seed:crash', ...more } });
+    await shop.world.pass(20_000);
+    assert.ok(starts('seed:crash') > 1, JSON.stringify(more));
+  }
+});
+
+test('[MNG200] a worker recovers from crashes after its deploy, after an undo, and after a reboot during its deploy', async () => {
+  const causes: Record<string, (shop: Shop) => Promise<string>> = {
+    later: (shop) => {
+      shop.broken.add('worker:1');
+      crash(shop, 'worker:1');
+      return shop.deploy({ api: api('2') });
+    },
+    undo: (shop) => {
+      shop.broken.add('worker:1');
+      return shop.deploy({ worker: { image: 'worker:crash' }, api: api('crash') });
+    },
+    reboot: (shop) => {
+      shop.world.after(5000, () => {
+        shop.broken.add('other:1');
+        crash(shop, 'other:1', CAUSE_WORDS.hostRestart);
+      });
+      return shop.deploy({ other: { image: 'other:1' }, api: api('2') });
+    },
+  };
+  for (const [name, cause] of Object.entries(causes)) {
+    const shop = await Shop.open({ worker: { image: 'worker:1' } });
+    const result = await cause(shop);
+    await shop.world.pass(20_000);
+    const [image = ''] = shop.broken;
+    shop.broken.clear();
+    await shop.world.pass(20_000);
+    assert.ok(shop.running.includes(image), `${name}: ${result}`);
+  }
+});
+
+test('[MNG200] the undo brings back a worker whose new version has failed', async () => {
+  const shop = await Shop.open({ worker: { image: 'worker:1' } });
+  assert.match(await shop.deploy({ worker: { image: 'worker:crash' } }), /^rolled-back/);
+  assert.deepEqual(shop.running, ['api:1', 'web:1', 'worker:1']);
+});
+
+const client = (tag: string): object => ({ ...api(tag), depends_on: ['seed'] });
+
+for (const options of [{}, { atomic: true }, { isDetached: true }]) {
+  test(`[RLS170] no undo runs a finished service again, with ${JSON.stringify(options)}`, async () => {
+    for (const services of [
+      { seed: { image: 'seed:crash' }, api: client('1') },
+      { seed: { image: 'seed:crash' }, api: client('crash') },
+      { seed: { image: 'seed:2', depends_on: ['cache'] }, cache: api('9'), api: client('crash') },
+      { api: api('crash') },
+    ]) {
+      const shop = await Shop.open();
+      const starts = countStarts(shop);
+      assert.equal(await shop.deploy({ seed: { image: 'seed:1' }, api: client('1') }), 'ok');
+      for (const attempt of [1, 2]) {
+        const result = await shop.deploy(
+          { web: web('1'), ...services },
+          { ...options, prune: true },
+        );
+        await shop.settle();
+        const why = `${attempt} ${JSON.stringify(services)}: ${result}`;
+        assert.deepEqual([starts('seed:1'), shop.running], [1, ['api:1', 'web:1']], why);
+      }
+    }
+  });
+}
