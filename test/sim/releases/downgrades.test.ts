@@ -204,15 +204,16 @@ test('[RLS130] the leader keeps the upgrade when it finishes the rollback of --a
 
 const built = (tag: string, more: object): object => ({ ...db(tag), build: '.', ...more });
 
-test('[RLS171] a built image is an upgrade only without a route, on a volume that no routed service mounts', async () => {
+test('[RLS171] a built image is an upgrade only without a route or a dependency, on a volume that no routed service mounts', async () => {
   const reader = { web: { ...web('1'), volumes: ['data:/data:ro'] } };
   for (const [own, others, expected] of [
     [{}, {}, 'db:2'],
     [{}, reader, 'db:1'],
+    [{ depends_on: ['cache'] }, { cache: api('9') }, 'db:1'],
     [{ 'x-skein': { routes: [{ host: 'db.test', port: 80, tls: 'off' }] } }, {}, 'db:1'],
   ] as const) {
     const shop = await Shop.open({ db: built('1', own), ...others });
-    const failing = { db: built('2', own), api: api('crash') };
+    const failing = { ...others, db: built('2', own), api: api('crash') };
     assert.equal((await upgradeLine(shop, failing)) !== '', expected === 'db:2');
     assert.match(await shop.deploy(failing), /^rolled-back/);
     assert.equal(shop.image('db'), expected);
