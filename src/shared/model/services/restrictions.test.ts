@@ -62,8 +62,7 @@ test('[RLS151] a port returns if the rollback removes what may have replaced it'
   for (const failed of [
     { web: routed('a.test:80') },
     { web: publishing('8080:80') },
-    { web: publishing(), proxy: { image: 'nginx', ports: ['443:443'] } },
-    { web: publishing(), proxy: routed('a.test:80') },
+    { web: publishing(), proxy: { image: 'nginx', ports: ['80:80'] } },
     { web: publishing({ ...onHost, host_ip: '10.0.0.1' }) },
   ])
     assert.deepEqual(entrancesAfter({ web: publishing(onHost) }, failed), [':80/tcp']);
@@ -73,9 +72,10 @@ test("[RLS151] another service's new route or port opens no port", () => {
   const earlier = { a: publishing(), b: publishing('7002:80') };
   const limited = publishing('127.0.0.1:7002:80');
   for (const a of [routed('a.test:80'), publishing('7001:80')]) {
-    assert.deepEqual(entrancesAfter(earlier, { a, b: publishing() }), []);
-    for (const others of [{ a }, { a: publishing(), added: a }])
+    for (const others of [{ a }, { a: publishing(), added: a }]) {
+      assert.deepEqual(entrancesAfter(earlier, { ...others, b: publishing() }), []);
       assert.deepEqual(entrancesAfter(earlier, { ...others, b: limited }), ['127.0.0.1:7002/tcp']);
+    }
   }
   assert.deepEqual(entrancesAfter(earlier, { b: publishing(), added: { image: 'other' } }), []);
 });

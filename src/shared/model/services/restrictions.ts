@@ -97,12 +97,12 @@ function newRoutes(specs: Specs, earlier: Specs): readonly Route[] {
 const leadsTo = (route: Route, { targetPort }: PortConfig): boolean =>
   route.redirect === '' && (route.port === 0 || route.port === targetPort);
 
-/** @param removesProxy whether the rollback removes a service through which clients may reach this one */
-function withPortLimits(spec: ServiceSpec, current: Specs, removesProxy: boolean): ServiceSpec {
+/** Only the service's own entrances count. Whether another service is its proxy is unknown, and a wrong guess opens a database. */
+function withPortLimits(spec: ServiceSpec, current: Specs): ServiceSpec {
   const published = publishedBy(current);
   const own = current.filter((each) => nameOf(each) === nameOf(spec));
   const lostRoutes = newRoutes(own, [spec]);
-  const losesEntrance = removesProxy || lostRoutes.length > 0 || opensPort(own, [spec]);
+  const losesEntrance = lostRoutes.length > 0 || opensPort(own, [spec]);
   const labels = new Map(Object.entries(spec.annotations.labels));
   const old = spec.endpoint?.ports ?? [];
   const ports = old.filter((port) => {
@@ -134,8 +134,7 @@ export function restrictionsOf(
 ): (spec: ServiceSpec) => ServiceSpec {
   const names = new Set(restored.map(nameOf));
   const removed = current.filter((spec) => !names.has(nameOf(spec)));
-  const removesProxy = newRoutes(removed, restored).length > 0 || opensPort(removed, []);
-  return (spec) => withPortLimits(withProtection(spec, current, removed), current, removesProxy);
+  return (spec) => withPortLimits(withProtection(spec, current, removed), current);
 }
 
 export const restrictedText = ({ annotations }: ServiceSpec): string =>
