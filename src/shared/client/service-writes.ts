@@ -40,7 +40,7 @@ export async function warnOf(
   if (warn !== undefined) warn(warningsAmong(await checkChange(cluster, change)));
 }
 
-/** @throws RpcError for a stack's migration (CHG13), or if a key file would return (KEYF8) */
+/** @throws RpcError for a stack's migration (CHG13) */
 export async function checkRollback(
   cluster: Cluster,
   service: string,
@@ -51,12 +51,6 @@ export async function checkRollback(
   const job = results.find(({ code }) => code === 'job-rollback');
   if (job !== undefined && !isLenient)
     throw failedPrecondition(`cannot roll back ${job.service}: ${job.text}`);
-  const key = results.find(({ code }) => code === 'key-sent');
-  if (key !== undefined && !isLenient) {
-    throw failedPrecondition(
-      `cannot roll back ${key.service}: ${key.text}. If that is intended, use "skein stack rollback --yes"`,
-    );
-  }
   warn?.([...(job === undefined ? [] : [job.text]), ...warningsAmong(results)]);
 }
 

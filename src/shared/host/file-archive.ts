@@ -218,6 +218,17 @@ export function unpackArchive(archive: Uint8Array): readonly ArchiveEntry[] {
   return entries;
 }
 
+/** The result has the carried entries in its own list. */
+export const archiveWithout = (archive: Uint8Array, files: readonly string[]): Buffer =>
+  packArchive(
+    unpackArchive(archive)
+      .filter(({ path, kind }) => kind !== 'file' || !files.includes(path))
+      .map(({ about, ...entry }) => ({
+        ...entry,
+        ...(about && { about: { ...about, carried: [] } }),
+      })),
+  );
+
 export const dataDigestOf = (data: Uint8Array | string): Buffer =>
   createHash('sha256').update(data).digest().subarray(0, DIGEST_BYTES);
 

@@ -87,6 +87,24 @@ test("[TOK32] [RLS150] a release that has dropped an admin's setting and limited
   assert.deepEqual(routesIn([spec])[0]?.allow, ['10.0.0.0/8']);
 });
 
+for (const atomic of [false, true]) {
+  test(`[TOK32] [KEYF8] the key files stay withheld from a failed and a healthy service${atomic ? ', with --atomic' : ''}`, async () => {
+    const volumes = [{ type: 'tmpfs', target: '/www', read_only: true }];
+    const shop = await Shop.open({
+      web: { ...web('1'), ...CAPABLE, volumes },
+      api: { ...api('1'), ...CAPABLE, volumes },
+    });
+    const token = await createToken(shop, 'ci');
+    const more = { volumes, deploy: { labels: { 'skein.withheld': '/www/key' } } };
+    const services = { web: { ...web('2'), ...more }, api: { ...api('crash'), ...more } };
+    const result = await shop.deploy(services, { token, atomic });
+    await shop.settle();
+    assert.deepEqual(shop.running, ['api:1', 'web:1'], result);
+    for (const key of ['web', 'api'])
+      assert.equal(stored(shop, key).spec.annotations.labels['skein.withheld'], '/www/key');
+  });
+}
+
 const tool = (action: string) => ({
   tool: {
     ...api('crash'),

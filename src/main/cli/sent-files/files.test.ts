@@ -12,9 +12,10 @@ import { DIFFERENCES } from '../../../shared/client/deploy/compose/compose-diffe
 import { planDeploy } from '../../../shared/client/deploy/plan/plan.ts';
 import { limitedTo } from '../../../shared/client/deploy/plan/selection.ts';
 import { removeStack } from '../../../shared/client/deploy/remove.ts';
-import { checkRollback } from '../../../shared/client/service-writes.ts';
+import { unchecked } from '../../../shared/client/service-writes.ts';
 import { unpackArchive } from '../../../shared/host/file-archive.ts';
 import { ARCHIVES_CONSTRAINT, archivesOf } from '../../../shared/model/data/sent-archives.ts';
+import { withFailedUpdateUndone } from '../../../shared/model/services/updated-service.ts';
 import { ListServicesResponse } from '../../../shared/wire/gen/control.ts';
 import { Node } from '../../../shared/wire/gen/objects.ts';
 import { containerOf } from '../../../shared/spec/edit.ts';
@@ -766,40 +767,28 @@ test('[KEYF4] with stored variables, a directory with .env is refused until that
 });
 
 for (const way of ['one by one', 'in an archive']) {
-  test(`[KEYF8] a rollback does not return a key to a read-only directory that was sent ${way}`, async (t) => {
+  test(`[KEYF5] [KEYF8] a key that was sent ${way} and has moved is to be rotated, and no rollback returns it`, async (t) => {
     const { deploy, write, pathOf, store, socketPath } = await open(t);
     const text = stackWith({ web: ['./site:/www:ro'] });
-    write('site/key', 'hush');
+    write('site/key', 'hush', 0o600);
     write('site/page', '1');
-    if (way === 'in an archive') fs.symlinkSync('page', pathOf('site/link'));
+    if (way === 'in an archive') fs.symlinkSync('nowhere', pathOf('site/link'));
     await deploy(text);
-    const first = store.view((view) => view.services.byName('shop_web')?.spec) ?? assert.fail();
-    write(
-      'cluster.yaml',
-      'servers: { "ssh://a.test": {} }\nalerts: { a: { url: { file: site/key } } }',
-    );
-    await deploy(text);
-    const check = () => withCluster(socketPath, (it) => checkRollback(it, 'shop_web', undefined));
-    await assert.rejects(check(), /cannot roll back shop_web: .* secrets in \/www\/key again/);
-    for (const path of ['cluster.yaml', 'site/key']) fs.rmSync(pathOf(path));
-    write('site/page', '2');
-    await deploy(text);
-    await check();
-    const owner = { label: DOCKER_LABEL, value: 'shop' } as const;
-    const desired = {
-      owner,
-      services: [first],
-      networks: [],
-      volumes: [],
-      secrets: [],
-      configs: [],
-    };
-    const plan = await withCluster(socketPath, (it) =>
-      planDeploy(it, desired, { isRollback: true }),
-    );
-    assert.deepEqual(
-      plan.dangers?.map(({ code }) => code),
-      ['key-sent'],
-    );
+    fs.renameSync(pathOf('site/key'), pathOf('key'));
+    write('cluster.yaml', 'servers: { "ssh://a.test": {} }\nalerts: { a: { url: { file: key } } }');
+    assert.match(await deploy(text), /secrets in key\. Rotate/);
+    const stored = () => store.view((view) => view.services.byName('shop_web')) ?? assert.fail();
+    const undone = withFailedUpdateUndone(stored()).spec;
+    assert.notDeepEqual(undone.task, stored().previousSpec?.task, 'its tasks are replaced');
+    await withCluster(socketPath, async (cluster) => {
+      await unchecked.update(cluster, stored(), { spec: stored().spec, rollback: true });
+      assert.deepEqual(stored().spec, undone);
+      // An undo by a client stores it as an update.
+      await unchecked.update(cluster, stored(), { spec: undone });
+    });
+    const { secrets, labels } = containerOf(undone);
+    assert.ok(secrets.every(({ target }) => target?.value.name !== '/www/key'));
+    assert.equal(undone.annotations.labels['skein.withheld'], '/www/key');
+    assert.equal(labels['skein.withheld'], way === 'in an archive' ? '/www/key' : undefined);
   });
 }

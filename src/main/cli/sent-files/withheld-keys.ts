@@ -2,6 +2,7 @@
 import { existsSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathsText } from '../../../shared/client/consequences/sent-files.ts';
+import { holds } from '../../../shared/client/deploy/versions.ts';
 import { dataDigestOf } from '../../../shared/host/file-archive.ts';
 import { bytesEqual } from '../../../shared/kit/deep-equal.ts';
 import type { LocalProject } from '../../../shared/stack/outside.ts';
@@ -20,17 +21,21 @@ type Withheld = {
 
 /** The deployed files that this machine lacks, and that have the content of a key, which has moved since. */
 function movedKeys(source: BindSource, keys: readonly KeyFile[], stored: StoredBinds): string[] {
-  const absent = stored.archives
-    .of(source)
-    .flatMap(({ outline }) => outline)
-    .filter(({ kind, path }) => kind === 'file' && !existsSync(join(source.path, path)));
-  if (absent.length === 0) return [];
-  const digests = keys
+  const archives = stored.archives.of(source);
+  if (archives.length + stored.files.length === 0) return [];
+  const contents = keys
     .flatMap(({ path, isDotEnv }) => (isDotEnv ? [] : (contentIfFile(path) ?? [])))
-    .flatMap((data) => (data.length === 0 ? [] : [dataDigestOf(data)]));
-  return absent.flatMap(({ path, data }) =>
-    digests.some((it) => bytesEqual(it, data)) ? path : [],
-  );
+    .filter((data) => data.length > 0);
+  const digests = contents.map(dataDigestOf);
+  const archived = archives
+    .flatMap(({ outline }) => outline)
+    .filter(({ kind, data }) => kind === 'file' && digests.some((it) => bytesEqual(it, data)))
+    .map(({ path }) => path);
+  const single = stored.files
+    .filter(({ name }) => name.startsWith(`${source.name}/`))
+    .filter(({ secret }) => contents.some((data) => holds(secret.spec.annotations.labels, data)))
+    .map(({ name }) => name.slice(source.name.length + 1));
+  return [...archived, ...single].filter((path) => !existsSync(join(source.path, path)));
 }
 
 /** @throws Unsendable, CommandError */

@@ -1,6 +1,7 @@
 /** Compares the files that specs send into the volumes of their stack's directories. */
+import { containerOf, withContainer } from '../../spec/edit.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
-import type { SecretReference } from '../../wire/gen/types.ts';
+import { MountType, type SecretReference } from '../../wire/gen/types.ts';
 import { LABELS } from '../labels/table.ts';
 import { cleanPath, mountsOf } from '../tasks/docker-socket.ts';
 import { archivesOf, isSentDirectory } from './sent-archives.ts';
@@ -48,3 +49,30 @@ export const contestedTargets = (
 /** In the container: the key files that the service's read-only directories leave out (KEYF8). */
 export const withheldPathsOf = (spec: ServiceSpec | undefined): readonly string[] =>
   spec?.annotations.labels[LABELS.withheld.key]?.split('\n') ?? [];
+
+const isBelow = (path: string, directories: readonly string[]): boolean =>
+  directories.some((directory) => path.startsWith(`${directory}/`));
+
+/** Gives a restored spec's read-only directories none of the key files that the current one leaves out (KEYF8). */
+export function withKeysWithheld(spec: ServiceSpec, current: ServiceSpec | undefined): ServiceSpec {
+  const known = withheldPathsOf(spec);
+  const targets = mountsOf(spec.task)
+    .filter(({ type, readonly }) => type === MountType.TMPFS && readonly)
+    .map(({ target }) => target);
+  const added = withheldPathsOf(current).filter(
+    (path) => !known.includes(path) && isBelow(path, targets),
+  );
+  if (added.length === 0) return spec;
+  const label = { [LABELS.withheld.key]: [...known, ...added].toSorted().join('\n') };
+  const annotations = { ...spec.annotations, labels: { ...spec.annotations.labels, ...label } };
+  const { secrets, labels } = containerOf(spec);
+  const archives = [...archivesOf({ secrets }).keys()];
+  return withContainer(
+    { ...spec, annotations },
+    {
+      secrets: secrets.filter(({ target }) => !added.includes(target?.value.name ?? '')),
+      // The node leaves these out of an archive. A label of the service would not replace the tasks that have them.
+      labels: added.some((path) => isBelow(path, archives)) ? { ...labels, ...label } : labels,
+    },
+  );
+}

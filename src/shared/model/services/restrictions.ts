@@ -2,6 +2,7 @@
 import { deepEqual } from '../../kit/deep-equal.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
 import { type PortConfig, PortConfigPublishMode } from '../../wire/gen/types.ts';
+import { withKeysWithheld } from '../data/sent-directories.ts';
 import {
   ALL_IPV4,
   portAddresses,
@@ -134,11 +135,15 @@ export function restrictionsOf(
 ): (spec: ServiceSpec) => ServiceSpec {
   const names = new Set(restored.map(nameOf));
   const removed = current.filter((spec) => !names.has(nameOf(spec)));
-  return (spec) => withPortLimits(withProtection(spec, current, removed), current);
+  return (spec) =>
+    withKeysWithheld(
+      withPortLimits(withProtection(spec, current, removed), current),
+      current.find((each) => nameOf(each) === nameOf(spec)),
+    );
 }
 
 export const restrictedText = ({ annotations }: ServiceSpec): string =>
-  `${annotations.name} keeps the failed release's limits on its ports and routes`;
+  `${annotations.name} keeps the failed release's limits on its ports, routes and key files`;
 
 /** The spec that a service gets when its own update has failed. */
 export const specAfterFailure = (failed: ServiceSpec, previous: ServiceSpec): ServiceSpec =>

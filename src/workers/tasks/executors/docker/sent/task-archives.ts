@@ -5,6 +5,7 @@ import type Docker from 'dockerode';
 import { freeBuffer } from '../../../../../shared/kit/free-buffer.ts';
 import { call } from '../../../../../shared/host/docker/calls.ts';
 import {
+  archiveWithout,
   EMPTY_DIRECTORY,
   packArchive,
   readOutline,
@@ -22,6 +23,7 @@ import { isVolume } from '../../../../../shared/model/data/data.ts';
 import { cleanPath, mountsOf } from '../../../../../shared/model/tasks/docker-socket.ts';
 import { MOUNT_REPORT_LIMITS } from '../../../../../shared/model/data/node-data.ts';
 import { localDataOf } from '../../../../../shared/model/data/pool.ts';
+import { LABELS } from '../../../../../shared/model/labels/table.ts';
 import { isRun } from '../../../../../shared/model/services/runs.ts';
 import {
   archivesOf,
@@ -88,6 +90,8 @@ export class TaskArchives {
   readonly #secret: PayloadSources['secret'];
   /** The mounts that stand for a directory of the deploying machine. */
   readonly #directories: readonly Mount[];
+  /** In the container: the key files that its read-only archives may have, but that it must not get (KEYF8). */
+  readonly #withheld: readonly string[];
   #places: readonly Place[] = [];
 
   constructor(task: Task, sources: PayloadSources) {
@@ -95,13 +99,14 @@ export class TaskArchives {
     this.#task = task;
     this.#secret = sources.secret;
     this.#archives = archivesOf(spec);
+    this.#withheld = spec.labels[LABELS.withheld.key]?.split('\n') ?? [];
     const mounts = spec.mounts.map((mount) => this.#mountFor(mount));
     this.#directories = mounts.filter((mount) => this.#isDirectory(mount));
     const secrets = spec.secrets.filter((reference) => !isPart(reference));
     const secret: PayloadSources['secret'] = (id) => {
       const found = sources.secret(id);
       const file = secrets.find(({ secretId }) => secretId === id)?.target?.value.name ?? '';
-      const archive = this.#archiveAt(file);
+      const archive = this.archiveAt(file);
       const data = archive && unpackArchive(archive)[0]?.data;
       return data === undefined ? found : { ...found, spec: { ...found.spec, data } };
     };
@@ -125,7 +130,7 @@ export class TaskArchives {
       const key = [this.#task.serviceId, runsAs, parts.map(({ secretId }) => secretId)];
       return Mount.create({
         type: MountType.VOLUME,
-        source: UNPACKED_VOLUME_PREFIX + digestOf(JSON.stringify(key)),
+        source: UNPACKED_VOLUME_PREFIX + digestOf(JSON.stringify([...key, ...this.#withheld])),
         target,
         readonly: true,
         volumeOptions: { nocopy: true },
@@ -135,9 +140,14 @@ export class TaskArchives {
     return { ...mount, volumeOptions: { ...volumeOptions, nocopy: true } };
   }
 
-  #archiveAt(target: string): Buffer | undefined {
+  archiveAt(target: string): Buffer | undefined {
     const parts = this.#archives.get(target);
-    return parts && Buffer.concat(parts.map(({ secretId }) => this.#secret(secretId).spec.data));
+    if (parts === undefined) return undefined;
+    const archive = Buffer.concat(parts.map(({ secretId }) => this.#secret(secretId).spec.data));
+    const keys = this.#withheld
+      .filter((path) => path.startsWith(`${target}/`))
+      .map((path) => posix.relative(target, path));
+    return keys.length === 0 ? archive : archiveWithout(archive, keys);
   }
 
   /** Finds the volumes and creates their mount points. Until then, the engine may be unable to read the container's files. */
@@ -170,7 +180,7 @@ export class TaskArchives {
     const user = await containerUser(docker, docker.getContainer(containerId), cancellation);
     this.keptFiles.length = 0;
     for (const place of this.#places) {
-      const archive = this.#archiveAt(place.target);
+      const archive = this.archiveAt(place.target);
       await withVolume(place, cancellation, async (volume) => {
         const active = await activeOn(docker, place.name, cancellation);
         await this.#fill(volume, place, { container: containerId, archive, user, active });
