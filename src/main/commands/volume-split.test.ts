@@ -76,6 +76,8 @@ describe('a split volume', () => {
       paths: [],
       archive: undefined,
       needsEngine: false,
+      readFile: undefined,
+      writeFile: undefined,
     });
     assert.match((await lines('volume:ls')).slice(1).join('\n'), /^up +m1 .* ready$/);
   });
