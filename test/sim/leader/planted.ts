@@ -131,7 +131,7 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
     what: 'a task without restarts is restarted',
     seed: 1,
     file: RESTART,
-    changes: [{ right: 'if (condition === NONE) return NEVER;', wrong: '' }],
+    changes: [{ right: 'if (condition === NONE || newest', wrong: 'if (newest' }],
   },
   'run-once-moves-from-a-drained-node': {
     what: 'a task without restarts is started again elsewhere when its node is drained',
