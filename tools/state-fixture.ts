@@ -43,12 +43,15 @@ import {
   addLostLog,
   addRemovedFile,
   addRemovedStack,
+  addSkippedPath,
   handleStrandedData,
   recoverLostData,
+  writeProject,
 } from './state-fixture/data.ts';
 import { assertHasExpected, assertHasSavedTables, expectStored } from './state-fixture/expected.ts';
 import {
   addKeptUpgrade,
+  addOneTimeServices,
   addOpenChecks,
   addReleaseThatStays,
   addServerAndClient,
@@ -164,7 +167,7 @@ services:
     <<: *task
     command: [sleep, '9999']
     ports: ['18081:80']
-    volumes: ['./settings:/settings', './acme.json:/acme.json', '${HOME}/created:/created', './conf:/conf']
+    volumes: ['./settings:/settings', './acme.json:/acme.json', '${HOME}/created:/created', './conf:/conf', './public:/public:ro']
   sidecar: { <<: *task, command: [sleep, '9999'], network_mode: 'service:web' }
   seed: { <<: *task, command: [sh, -c, 'echo run >>/settings/runs'], volumes: ['./settings:/settings'] }
 `;
@@ -318,7 +321,7 @@ async function addVolumes(a: StoredHost, b: StoredHost): Promise<void> {
     skein volume update --mode pinned later
     skein volume update --mode follow shop_data
     skein node update --availability pause b
-    skein stack deploy --resolve-image never -c compose.yaml --message First shop
+    skein stack deploy --yes --resolve-image never -c compose.yaml --message First shop
     skein route maintenance closed.localhost on
     skein node update --availability active b
     skein volume move shop_data b
@@ -393,21 +396,20 @@ async function addCopyAndKill(a: StoredHost): Promise<void> {
   await a.until('skein problems | grep out-of-memory');
 }
 
-/** A sent directory with a conflict and an ignored file, a changed sent file, a created directory, a group, and a service that has finished. */
+/** A sent directory with a conflict and an ignored file, a changed sent file, withheld keys, a created directory, a group, and a service that has finished. */
 async function addSentFiles(a: StoredHost): Promise<void> {
-  mkdirSync(join(HOME, 'sent/settings'), { recursive: true });
-  mkdirSync(join(HOME, 'sent/conf'));
-  const files = {
+  writeProject('sent', {
     'compose.yaml': SENT_STACK,
-    // The archive of ./settings lists the key as withheld.
     'cluster.yaml':
-      'servers: { "ssh://a.invalid": {} }\nalerts: { a: { url: { file: settings/key } } }',
+      'servers: { "ssh://a.invalid": {} }\nalerts: { a: { url: { file: settings/key } }, b: { url: { file: public/key } } }',
+    'settings/key': 'http://127.0.0.1:9/a\n',
+    'public/key': 'http://127.0.0.1:9/b\n',
+    'public/page': 'sent\n',
     'conf/site': 'unchanged\n',
     // An empty file may become a database, so the node records its writers.
     'acme.json': '',
     'settings/site': 'first\n',
-  };
-  for (const [name, text] of Object.entries(files)) writeFileSync(join(HOME, 'sent', name), text);
+  });
   await a.sh(
     `cd sent; git init -q --template=; echo '*.json' >.gitignore; echo 1 >settings/seed.json; chown 1000:1000 acme.json`,
   );
@@ -419,7 +421,8 @@ async function addSentFiles(a: StoredHost): Promise<void> {
   await a.deploySent('sent', '--yes');
   await a.until('skein problems | grep files-replaced');
   await a.until(`skein exec sent_web -- cat /settings/runs | wc -l | grep -x 2`);
-  await expectStored(a, "a written file's state");
+  await expectStored(a, "a written file's state", "an archive's keys", "a service's keys");
+  await a.sh(`grep -r '"withheld":{"ms":[0-9]*,"paths":."key"' a/data/volumes/*/.skein-sent`);
 }
 
 /** What goes into a fixture. Its paths are below `HOME`, where the cluster's backup is too. */
@@ -440,6 +443,8 @@ async function writeHost(undo: Undo, entry: string): Promise<Written> {
   await restoreItself(a);
   await addUnknownBackup(a);
   await addBuiltImage(a);
+  await addSkippedPath(a);
+  await addOneTimeServices(a);
   await addBoundNetwork(a);
   await addReleaseThatStays(a);
   await addKeptUpgrade(a);

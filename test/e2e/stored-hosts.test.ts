@@ -208,6 +208,11 @@ for (const name of RUNS_LONG ? oldestFirst : oldestFirst.slice(-1)) {
       );
       assert.match(await host.sh('skein env ls --stack stored'), /PLAIN .* ago +\S+@/);
     }
+    if (Number(/\d+/.exec(name)) >= 29) {
+      await host.sh(`
+        skein exec sent_web -- test -e /public/page -a ! -e /public/key -a ! -e /settings/key
+        test $(skein service ps -q tried_import | wc -l) = 1`);
+    }
     assertReadsItsFiles('a');
   });
 }

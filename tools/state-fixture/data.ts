@@ -50,7 +50,7 @@ services:
     volumes: [/anonymous], deploy: { placement: { constraints: [node.hostname==a] } } }
 `;
 
-function writeProject(stack: string, files: Readonly<Record<string, string>>): void {
+export function writeProject(stack: string, files: Readonly<Record<string, string>>): void {
   for (const [name, text] of Object.entries(files)) {
     const path = join(HOME, stack, name);
     mkdirSync(dirname(path), { recursive: true });
@@ -96,9 +96,15 @@ const deployFile = (a: StoredHost, stack: string, file: object): Promise<string>
 export async function addBuiltImage(a: StoredHost): Promise<void> {
   await a.sh(`tar -cf - staff | docker -H unix://${a.engine.socketPath} import - built-web`);
   const web = { build: { context: '.', args: ['API=staging'] }, deploy: { replicas: 0 } };
-  const block = { expendable: true, backup: { to: 'vault', skip: ['/var/log'] } };
-  await deployFile(a, 'built', { 'x-skein': block, services: { web } });
-  await expectStored(a, 'a built image');
+  await deployFile(a, 'built', { services: { web } });
+  await expectStored(a, 'a built image', 'a build argument');
+}
+
+export async function addSkippedPath(a: StoredHost): Promise<void> {
+  const backup = { to: 'vault', schedule: '0 0 29 2 *', skip: [`${HOME}/logs`] };
+  const web = { image: 'busybox', volumes: [`${HOME}/logs:/logs`], deploy: { replicas: 0 } };
+  await deployFile(a, 'skipping', { 'x-skein': { backup }, services: { web } });
+  await expectStored(a, 'a skipped path');
 }
 
 /** What the removal of a service stores about its volume and its directory. `a` must be the only node. */

@@ -81,12 +81,12 @@ const copyPosition =
       .flatMap(positionsOf)
       .some((each) => each?.isCopy && each.earliest !== undefined && each.latest !== undefined);
 
-function hasCarriedArchive({ services, secrets }: StoreSnapshot): boolean {
+function archiveAbouts({ services, secrets }: StoreSnapshot) {
   const data = new Map(secrets.map(({ id, spec }) => [id, spec.data]));
   return services
     .flatMap(({ spec }) => Array.from(archivesOf(containerOf(spec)).values()))
     .map((parts) => Buffer.concat(parts.map(({ secretId }) => data.get(secretId) ?? assert.fail())))
-    .some((archive) => (unpackArchive(archive)[0]?.about?.carried.length ?? 0) > 0);
+    .flatMap((archive) => unpackArchive(archive)[0]?.about ?? []);
 }
 
 const EXPECTED = {
@@ -131,7 +131,18 @@ const EXPECTED = {
     volumePolicies.among(resources).some(({ coverage }) => coverage?.expendable === true),
   'a detected address': ({ nodes }) =>
     nodes.some(({ spec }) => hasDetectedAddress(spec.annotations.labels)),
-  'a carried archive': hasCarriedArchive,
+  'a skipped path': ({ resources }) =>
+    volumePolicies.among(resources).some(({ coverage }) => coverage?.skippedPaths.length === 1),
+  'a carried archive': (stored) => archiveAbouts(stored).some(({ carried }) => carried.length > 0),
+  "an archive's keys": (stored) =>
+    archiveAbouts(stored).some(
+      ({ withheld, keysMs }) => withheld?.[0] === 'key' && keysMs !== undefined,
+    ),
+  "a service's keys": serviceLabel('skein.withheld', '/public/key'),
+  'a migration with a health check': serviceLabel('skein.awaited-completed', 'true'),
+  'a worker that is replaced when unhealthy': ({ services }) =>
+    services.some(({ spec }) => containerOf(spec).labels['skein.unhealthy'] === 'replace'),
+  'a failure in a deploy': taskLabel('failed-in-deploy'),
   'a port on all addresses': serviceLabel('com.skein.port.18090/tcp', 'all-addresses'),
   'a peer': serviceLabel('com.skein.peer', 'true'),
   "a service's source": serviceLabel('skein.source', 'image'),
@@ -146,6 +157,12 @@ const EXPECTED = {
   'a required port': taskLabel('succession.required'),
   'a retired service': (stored) => openChecks(stored).some(({ retired }) => retired.length > 0),
   'a failing service': (stored) => openChecks(stored).some(({ failing }) => failing.length > 0),
+  'a finished service': (stored) =>
+    openChecks(stored).some(({ finished }) => finished.includes('once_seed')),
+  'a build argument': (stored) =>
+    internalSecrets(stored, 'release', StoredRelease).some(
+      ({ buildArguments }) => buildArguments.length > 0,
+    ),
   'a continued check': (stored) => openChecks(stored).some(({ continues }) => continues),
   'an unattended release': (stored) =>
     internalSecrets(stored, 'release', StoredRelease).some(({ unattended }) => unattended),

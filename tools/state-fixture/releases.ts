@@ -62,6 +62,23 @@ services:
     x-skein: { start_timeout: 1h }
 `;
 
+const ONE_TIME_STACK = `
+x-task: &task
+  image: busybox
+  stop_grace_period: 1s
+  healthcheck: { test: [CMD, 'true'] }
+  deploy: { placement: { constraints: [node.hostname==a] } }
+services:
+  migrate: { <<: *task, command: ['true'] }
+  worker:
+    <<: *task
+    command: [sleep, '9999']
+    depends_on: { migrate: { condition: service_completed_successfully } }
+    x-skein: { unhealthy: replace }
+  seed: { image: busybox, command: ['true'] }
+  stuck: { image: busybox, deploy: { replicas: $REPLICAS, placement: { constraints: [node.labels.absent==true] } } }
+`;
+
 const BEFORE_PRUNING = `
 services:
   old: { image: busybox, deploy: { replicas: 0 } }
@@ -130,6 +147,23 @@ export async function addKeptUpgrade(a: StoredHost): Promise<void> {
     RELEASE=2; IMAGE=busybox:next; code=0; ${DEPLOY} -c upgrade.yaml upgrade || code=$?
     test $code = 5`);
   await expectStored(a, 'a kept upgrade');
+}
+
+/** An open check that began after a service had finished, a migration with a health check, and a service that has failed in its deploy. */
+export async function addOneTimeServices(a: StoredHost): Promise<void> {
+  writeFileSync(join(HOME, 'once.yaml'), ONE_TIME_STACK);
+  await a.sh(`
+    export REPLICAS=0; ${DEPLOY} -c once.yaml once
+    REPLICAS=1; ${DEPLOY} --detach --timeout 0 -c once.yaml once
+    echo 'services: { import: { image: busybox, command: "false" } }' >tried.yaml
+    ${DEPLOY} -c tried.yaml tried || true`);
+  await expectStored(
+    a,
+    'a finished service',
+    'a migration with a health check',
+    'a worker that is replaced when unhealthy',
+    'a failure in a deploy',
+  );
 }
 
 /** A published port whose only task never gets healthy. */
