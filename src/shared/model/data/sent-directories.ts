@@ -1,9 +1,9 @@
 /** Compares the files that specs send into the volumes of their stack's directories. */
-import { containerOf, withContainer } from '../../spec/edit.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
-import { MountType, type SecretReference } from '../../wire/gen/types.ts';
+import type { SecretReference } from '../../wire/gen/types.ts';
 import { LABELS } from '../labels/table.ts';
 import { cleanPath, mountsOf } from '../tasks/docker-socket.ts';
+import { isTmpfs } from './data.ts';
 import { archivesOf, isSentDirectory } from './sent-archives.ts';
 
 /** `files` is the same for the same archive. */
@@ -57,22 +57,22 @@ const isBelow = (path: string, directories: readonly string[]): boolean =>
 export function withKeysWithheld(spec: ServiceSpec, current: ServiceSpec | undefined): ServiceSpec {
   const known = withheldPathsOf(spec);
   const targets = mountsOf(spec.task)
-    .filter(({ type, readonly }) => type === MountType.TMPFS && readonly)
+    .filter((mount) => isTmpfs(mount) && mount.readonly)
     .map(({ target }) => target);
   const added = withheldPathsOf(current).filter(
     (path) => !known.includes(path) && isBelow(path, targets),
   );
-  if (added.length === 0) return spec;
+  const { runtime } = spec.task;
+  if (added.length === 0 || runtime?.case !== 'container') return spec;
   const label = { [LABELS.withheld.key]: [...known, ...added].toSorted().join('\n') };
   const annotations = { ...spec.annotations, labels: { ...spec.annotations.labels, ...label } };
-  const { secrets, labels } = containerOf(spec);
+  const { secrets, labels } = runtime.value;
   const archives = [...archivesOf({ secrets }).keys()];
-  return withContainer(
-    { ...spec, annotations },
-    {
-      secrets: secrets.filter(({ target }) => !added.includes(target?.value.name ?? '')),
-      // The node leaves these out of an archive. A label of the service would not replace the tasks that have them.
-      labels: added.some((path) => isBelow(path, archives)) ? { ...labels, ...label } : labels,
-    },
-  );
+  const value = {
+    ...runtime.value,
+    secrets: secrets.filter(({ target }) => !added.includes(target?.value.name ?? '')),
+    // The node leaves these out of an archive. A label of the service would not replace the tasks that have them.
+    labels: added.some((path) => isBelow(path, archives)) ? { ...labels, ...label } : labels,
+  };
+  return { ...spec, annotations, task: { ...spec.task, runtime: { ...runtime, value } } };
 }
