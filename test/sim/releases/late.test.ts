@@ -84,6 +84,17 @@ test('[RLS34] a wait that a slow crash loop outlasts warns while the loop is lis
   assert.equal(await warning(), undefined);
 });
 
+test('[RLS34] the warning does not suggest that an unhealthy service has recovered', async () => {
+  const shop = await Shop.open({ api: api('2') });
+  const { id } = shop.nodes.service('shop_api') ?? assert.fail();
+  shop.listed.add('shop_api');
+  shop.listedAs = 'unhealthy';
+  const events = followRollout(shop.connect(), [{ id, name: 'shop_api' }]);
+  const last = (await shop.nodes.during(Array.fromAsync(events))).at(-1);
+  assert.ok(last?.type === 'converged');
+  assert.match(last.warning?.message ?? '', /^"skein problems" lists it as unhealthy/);
+});
+
 test('[RLS34] one crash during the deploy fails the release, also after the update has completed', async () => {
   const slow = { ...web('2'), deploy: { update_config: { monitor: '1m' } } };
   for (const isDetached of [false, true]) {

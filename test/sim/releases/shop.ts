@@ -92,6 +92,8 @@ export class Shop {
   notListening = false;
   /** The services that the managers list as crashing. */
   readonly listed = new Set<string>();
+  /** The code of their problem. */
+  listedAs = 'crashing';
   /** What the backup target lists. Without it, reading the target fails the test. */
   target: ListBackupsResponse | undefined;
   readonly #context;
@@ -260,7 +262,7 @@ export class Shop {
         serviceId: this.nodes.service(name)?.id,
         state: 'degraded',
         ready: 1,
-        causes: [{ code: 'crashing' }],
+        causes: [{ code: this.listedAs }],
       }),
     );
     return ServiceConditionList.create({ conditions });

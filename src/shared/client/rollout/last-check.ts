@@ -87,7 +87,11 @@ function warningOf(service: Service, { causes, endpoints }: Condition): Diagnosi
 function crashWarningOf(service: Service, { causes }: Condition): Diagnosis | undefined {
   const crash = causes.find(({ code }) => isCrash(code));
   if (crash === undefined) return undefined;
-  const message = `it runs now, but "skein problems" still lists it as ${crash.code}: ${crash.reason}`;
+  // An unhealthy background worker keeps running, so running does not show that it has recovered.
+  const message =
+    crash.code === 'unhealthy'
+      ? `"skein problems" lists it as unhealthy: ${crash.reason}`
+      : `it runs now, but "skein problems" still lists it as ${crash.code}: ${crash.reason}`;
   return { code: 'task-failed', object: serviceObject(service), message, command: crash.command };
 }
 
