@@ -1,4 +1,5 @@
 /** Warnings and hints about volumes, for the commands that list volumes and remove nodes (VAPI14). */
+import { mountsInUse } from '../../../shared/model/data/volume-titles.ts';
 import { failoverReport } from '../../../shared/model/data/failover-mismatch.ts';
 import { operationText } from '../../../shared/model/data/volume-moves.ts';
 import {
@@ -64,7 +65,9 @@ export function workNotes(
       .map(checkText)
       .filter((text) => failoverObstacle?.error.includes(text) !== true)
       .map((text) => `the tasks of volume ${name} could not start on its standby: ${text}`),
-    ...(failover ? [`volume ${name} ${failoverReport(record, failover, all)}`] : []),
+    ...(failover
+      ? [`volume ${name} ${failoverReport(record, failover, all, mountsInUse(all))}`]
+      : []),
     ...record.setAside
       .filter(
         ({ epoch, replacedBy, writtenAt }) =>

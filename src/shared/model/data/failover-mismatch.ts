@@ -1,12 +1,14 @@
 /** A failover takes some volumes back to a copy, while the others of their stack keep all writes (BAK57). */
 import { shellQuote } from '../../kit/shell-quote.ts';
 import {
+  type AnonymousMount,
   type AutomaticFailover,
   DataPosition,
   type VolumeRecord,
 } from '../../wire/gen/volume_records.ts';
 import { type KnownVolume, restoreAdvice } from './restore-advice.ts';
 import { millisOf, secondText } from '../time.ts';
+import { withAllTitlesAmong } from './volume-titles.ts';
 import { failedOverText } from './volume-failover.ts';
 import { referenceOf } from './volume-reference.ts';
 import { byCaptureTime, type DatedData, orderOf, positionOfCopy } from './data-order.ts';
@@ -95,6 +97,7 @@ export function failoverReport(
   record: VolumeRecord,
   done: AutomaticFailover,
   all: readonly KnownVolume[],
+  mounts: readonly AnonymousMount[],
 ): string {
   const [copyMs, doneMs] = [millisOf(done.position?.earliest), millisOf(done.at)];
   const wentBack = ({ failedOver, rewinds }: VolumeRecord): boolean =>
@@ -103,7 +106,6 @@ export function failoverReport(
       byCaptureTime(copyOf(failedOver), copyOf(done)) >= 0) ||
     rewinds.some(({ at, to }) => millisOf(at) > doneMs && millisOf(to) < doneMs);
   const sentences = mismatchSentences(record, all, (other) => other === record || wentBack(other));
-  return [failedOverText(done), ...newerBackupSentences(record.name, done), ...sentences].join(
-    '. ',
-  );
+  const parts = [failedOverText(done), ...newerBackupSentences(record.name, done), ...sentences];
+  return withAllTitlesAmong(parts.join('. '), mounts);
 }

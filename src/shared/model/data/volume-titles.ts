@@ -28,8 +28,11 @@ export const withTitles = (text: string, mounts: readonly AnonymousMount[]): str
 
 /** Rewrites every name outside quotes and commands, so it is only for a message that has no other text to paste. */
 export const withAllTitles = (text: string, volumes: readonly NamedVolume[]): string =>
+  withAllTitlesAmong(text, mountsInUse(volumes));
+
+export const withAllTitlesAmong = (text: string, mounts: readonly AnonymousMount[]): string =>
   text.replaceAll(/"[^"\n]*"|\bskein .*|(?<=^|\s)[\da-f]{64}(?!\.?[\w@-])/g, (match) =>
-    titleAmong(match, mountsInUse(volumes)),
+    titleAmong(match, mounts),
   );
 
 /** The standby copies and set-aside data that are deleted with a volume. */

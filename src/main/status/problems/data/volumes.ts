@@ -192,7 +192,7 @@ function* ofFailover(view: View, volume: Volume, nowMs: number): Iterable<Findin
       code: 'failed-over',
       occurrence: millisOf(done.at),
       sinceMs: millisOf(done.at),
-      reason: failoverReport(record, done, knownVolumes(view)),
+      reason: failoverReport(record, done, knownVolumes(view), [...anonymousMounts(view).values()]),
       command,
     };
   }
