@@ -37,6 +37,7 @@ import { type Breakable, openAllocator, openPlacement, type Thread } from './cor
 import { logOf } from './log.ts';
 import { WitnessedNodes } from './witnessed-nodes.ts';
 import { storeOf, watchedController } from './writers.ts';
+import type { NodeCalls } from '../../../src/main/orchestration/leader/services/slots.ts';
 import type { StorageOf, VolumeInventory } from '../../../src/main/workloads/volumes/inventory.ts';
 import { VolumeStorage } from '../../../src/shared/wire/gen/volume_records.ts';
 import { LeaseBoard } from '../../../src/main/workloads/volumes/leases/lease-board.ts';
@@ -80,6 +81,8 @@ export class SimulatedLeader {
   readonly inventories = new Map<string, (name: string) => VolumeStorage>();
   /** What placement knows of the nodes' volumes, from the next term on. */
   inventory: VolumeInventory | undefined;
+  /** What nodes answer to the leader's questions, from the next term on. */
+  answers: NodeCalls | undefined;
   /** For writes that no client could make. */
   readonly store: Store;
   readonly #host: Host;
@@ -239,7 +242,7 @@ export class SimulatedLeader {
       storageOf: this.storageOf,
     };
     const early = { placement, allocation: allocation.drafts, limits: FEW_DRAFTS };
-    const controllers = controllersOf(leading, work, undefined, early);
+    const controllers = controllersOf(leading, work, this.answers, early);
     const sent = this.#nodeVolumes ? [sentDirectories(leading, this.#nodeVolumes)] : [];
     const files = this.inventory ? [fileCopier(leading, this.inventory)] : [];
     const all = [...controllers, ...sent, ...files, allocation, placement, nodes];

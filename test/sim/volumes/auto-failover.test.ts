@@ -735,8 +735,13 @@ test('[LEASE17] a stop also warns of the fence if the volume cannot fail over', 
   );
 });
 
-for (const isArmed of [true, false]) {
-  test(`[SVC133] [SVC134] a replacement waits for a database on a dead node only if its failover is due: ${isArmed}`, async () => {
+for (const [isArmed, isShutDown] of [
+  [true, true],
+  [false, true],
+  [true, false],
+  [false, false],
+]) {
+  test(`[SVC133] [SVC134] [SVC135] a replacement waits for a database on a ${isShutDown ? 'stopped' : 'silent'} node only if its failover is due: ${isArmed}`, async () => {
     const { cluster, lab, home } = await (isArmed ? armed() : open());
     const constraints = [`node.id!=${home.engine.id}`];
     await cluster.deploy('web', {
@@ -754,10 +759,14 @@ for (const isArmed of [true, false]) {
     await cluster.pass(20);
     lab.kill();
     await cluster.pass(25);
-    await cluster.write((tx) => {
-      const node = tx.nodes.get(home.engine.id) ?? assert.fail();
-      tx.nodes.update({ ...node, status: { ...node.status, message: NODE_MESSAGE.hostShutdown } });
-    });
+    if (isShutDown)
+      await cluster.write((tx) => {
+        const node = tx.nodes.get(home.engine.id) ?? assert.fail();
+        tx.nodes.update({
+          ...node,
+          status: { ...node.status, message: NODE_MESSAGE.hostShutdown },
+        });
+      });
     const [{ engine, container } = assert.fail()] = webs();
     engine.crash(container);
     await cluster.pass(15);
@@ -765,6 +774,29 @@ for (const isArmed of [true, false]) {
     if (!isArmed) return;
     await cluster.until('web runs', () => webs().length === 1);
     assert.ok(cluster.home() !== home && lab.serves(cluster.home()));
+  });
+}
+
+for (const runs of [true, false]) {
+  test(`[SVC135] a replacement starts if the silent node confirms that the database runs: ${runs}`, async () => {
+    const { cluster, lab, home } = await open();
+    cluster.stage.leader().answers = { runsContainer: () => Promise.resolve(runs) };
+    cluster.stage.begin();
+    await cluster.pass(30);
+    await lab.set();
+    await lab.ready();
+    const web = { image: 'web', mounts: [], serviceLabels: needing('db') };
+    await cluster.deploy('web', { ...web, constraints: [`node.id==${home.engine.id}`] });
+    await cluster.pass(20);
+    await cluster.deploy('web', web);
+    await cluster.pass(20);
+    assert.deepEqual(cluster.runsOn('web'), [home.engine]);
+    lab.kill();
+    await cluster.pass(40);
+    const isReplaced = () => cluster.runsOn('web').some((engine) => engine !== home.engine);
+    assert.deepEqual([isReplaced(), cluster.record().failedOver], [runs, undefined]);
+    await lab.failedOver();
+    await cluster.until('web runs', isReplaced);
   });
 }
 

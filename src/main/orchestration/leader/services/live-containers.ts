@@ -47,6 +47,22 @@ export class LiveContainers {
    * @param wake called when that happens
    */
   mayRun(row: TaskRow, node: Node | undefined, wake: () => void): boolean {
+    return this.#question(row, node, (runs) => runs || wake());
+  }
+
+  /**
+   * Asks the task's node once in each outage, and returns false until it has confirmed that the container runs.
+   *
+   * @param wake called when that happens
+   */
+  isConfirmed(row: TaskRow, node: Node | undefined, wake: () => void): boolean {
+    if (node && this.#checks.get(node.status)?.get(row.id) === 'runs') return true;
+    this.#question(row, node, (runs) => runs && wake());
+    return false;
+  }
+
+  /** Returns whether an answer is to come. */
+  #question(row: TaskRow, node: Node | undefined, onAnswer: (runs: boolean) => unknown): boolean {
     const container = row.status().runtimeStatus?.value;
     if (this.#ask === undefined || container === undefined) return false;
     if (node === undefined || !mayStillRunTasks(node)) return false;
@@ -66,7 +82,7 @@ export class LiveContainers {
       })
       .then((runs) => {
         checks.set(taskId, runs ? 'runs' : 'unconfirmed');
-        return runs || wake();
+        return onAnswer(runs);
       });
     return true;
   }

@@ -1,10 +1,11 @@
 /** Whether a dependency that does not run will do so without anyone's help. A replacement waits only for such a one (SVC133). */
 import { isFailoverReady } from '../../../../shared/model/data/volume-failover.ts';
-import { hasEnded, isDead, isWanted } from '../../../../shared/model/states.ts';
+import { hasEnded, isDead, isDown, isLive, isWanted } from '../../../../shared/model/states.ts';
 import { taskCause } from '../../../../shared/model/tasks/task-cause.ts';
 import { taskCondition } from '../../../../shared/model/tasks/task-condition.ts';
 import type { Service } from '../../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
+import type { VolumeRecord } from '../../../../shared/wire/gen/volume_records.ts';
 import type { Leading } from '../../../cluster/store/controller.ts';
 import type { TaskRow, View } from '../../../cluster/store/view.ts';
 import { bindingsOf, claimantOf } from '../../../workloads/volumes/bindings.ts';
@@ -15,16 +16,24 @@ import { type Rules, rulesOf } from './core/rules.ts';
 import { slotOf } from './core/survey.ts';
 import { endedByItself, newestFirst } from './core/tasks.ts';
 
+const recordsOf = (view: View, row: TaskRow): readonly VolumeRecord[] =>
+  bindingsOf(view, claimantOf(row)).flatMap(({ record }) => record?.value ?? []);
+
+const isDueToFailOver = (view: View, record: VolumeRecord): boolean =>
+  isVolumeLost(view, record) && isFailoverReady(record);
+
+/** Whether a task is kept on a node that is down until its data fails over. */
+export const isKeptUntilFailover = (view: View, row: TaskRow): boolean =>
+  isDown(view.nodes.get(row.nodeId)) &&
+  isLive(row) &&
+  recordsOf(view, row).some((record) => isDueToFailOver(view, record));
+
 /** Whether a task's data is being moved, restored or failed over, or is due to fail over. */
 const awaitsItsData = (view: View, row: TaskRow): boolean =>
   taskCause(row) === 'volume-operation' ||
-  bindingsOf(view, claimantOf(row))
-    .flatMap(({ record }) => record?.value ?? [])
-    .some((record) =>
-      record.operation === undefined
-        ? isVolumeLost(view, record) && isFailoverReady(record)
-        : record.operation.error === '',
-    );
+  recordsOf(view, row).some((record) =>
+    record.operation === undefined ? isDueToFailOver(view, record) : record.operation.error === '',
+  );
 
 /** Whether the last attempt of this task's version in its slot ended during or soon after its start. */
 function keepsFailing(view: View, row: TaskRow, rules: Rules): boolean {
@@ -34,6 +43,7 @@ function keepsFailing(view: View, row: TaskRow, rules: Rules): boolean {
 
 function isTaskOnItsWay(view: View, row: TaskRow, rules: Rules): boolean {
   if (!isWanted(row) || keepsFailing(view, row, rules)) return false;
+  if (isKeptUntilFailover(view, row)) return true;
   if (hasEnded(row)) return restartOf([row], rules).again;
   // One that runs without meeting the condition is paused, or has missed its start timeout.
   if (taskCondition(row, undefined) !== 'starting') return false;

@@ -1,6 +1,6 @@
 /** Reads whether a service's tasks have started or completed, yielding between batches of tasks. */
 import type { Service } from '../../../../shared/wire/gen/objects.ts';
-import type { TaskRow } from '../../../cluster/store/view.ts';
+import type { TaskRow, View } from '../../../cluster/store/view.ts';
 import type { Leading } from '../../../cluster/store/controller.ts';
 import { failureOf, type Outcome, Progress } from './core/progress.ts';
 import { rulesOf } from './core/rules.ts';
@@ -13,16 +13,18 @@ const SLOTS_AT_ONCE = 200;
  * Scans a service's tasks for its progress and outcome.
  *
  * @param isEnough returns true to end the scan early
+ * @param ignores returns true for a task that does not count
  */
 export function* readProgress(
   leading: Pick<Leading, 'store'>,
   service: Service,
   isEnough: (progress: Progress) => boolean,
+  ignores?: (view: View, row: TaskRow) => boolean,
 ): Part<{ readonly progress: Progress; readonly outcome: Outcome }> {
   const rules = rulesOf(service);
   const progress = new Progress(service, rules);
   yield* eachTask(leading, service, (row, view) => {
-    progress.meet(row, view.nodes.get(row.nodeId));
+    if (ignores?.(view, row) !== true) progress.meet(row, view.nodes.get(row.nodeId));
     return isEnough(progress);
   });
   const failures: string[] = [];

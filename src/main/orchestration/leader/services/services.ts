@@ -47,6 +47,7 @@ import { writesSharableData } from '../../../../shared/model/data/data.ts';
 import { hasComposeDefaults } from '../../../../shared/model/compose-defaults.ts';
 import { hasEnded, isDead, isWanted } from '../../../../shared/model/states.ts';
 import { isHeldByRestore } from '../../../workloads/volumes/restore-hold.ts';
+import { isVolumeLost } from '../../../workloads/volumes/moves/wishes.ts';
 import { backupStateOf } from '../../../workloads/volumes/backup-state.ts';
 
 /** How many tasks of a deleted service are marked for removal in one write. */
@@ -66,7 +67,7 @@ export class Services implements Controller {
   /** @param early enables early placement; without it, every task is created before it is placed */
   constructor(leading: Leading, calls?: NodeCalls, early?: EarlyOptions) {
     this.#leading = leading;
-    this.#waits = new Waits(leading);
+    this.#waits = new Waits(leading, calls?.runsContainer);
     this.#slots = new Slots(
       leading,
       this.#waits,
@@ -86,7 +87,7 @@ export class Services implements Controller {
       if (change.kind === 'resource') this.#onResource(change, enqueue);
       if (change.kind === 'node' && concernsSlots(change)) {
         const isBack = change.action === 'update' && isUnresponsive(change.old);
-        this.#waits.onNode(enqueue);
+        this.#waits.checkAll(enqueue);
         enqueue((isBack ? backKey : nodeKey)(change.object.id));
       }
       if (change.kind !== 'task' || change.object.serviceId === '') continue;
@@ -117,6 +118,8 @@ export class Services implements Controller {
     const volume = volumeRecords.of(change);
     if (volume === undefined) return;
     this.#haltStack(volume.id, enqueue);
+    if (this.#leading.store.head((view) => isVolumeLost(view, volume.value)))
+      this.#waits.checkAll(enqueue);
     if (!isHalted(volume.value)) return;
     for (const { service, slot } of this.#leading.store.head((view) => slotsOf(view, volume)))
       enqueue(slotKey(service.id, slot));

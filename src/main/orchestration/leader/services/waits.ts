@@ -33,7 +33,8 @@ import {
 import { isJob } from '../../../../shared/model/checks/service-checks.ts';
 import { isDead, isKept, isLive, isWanted } from '../../../../shared/model/states.ts';
 import type { Slot } from './core/plan-slot.ts';
-import { isOnItsWay } from './on-its-way.ts';
+import { LiveContainers, type RunsContainer } from './live-containers.ts';
+import { isKeptUntilFailover, isOnItsWay } from './on-its-way.ts';
 import { needsBehindJobs, startsOnRestoredData } from './restored-needs.ts';
 
 type Labels = Service['spec']['annotations']['labels'];
@@ -128,9 +129,11 @@ function mayServePortOf(view: View, service: Service, other: Service): boolean {
 export class Waits {
   readonly #leading: Leading;
   readonly #waiting = new Map<string, Waiting>();
+  readonly #containers: LiveContainers;
 
-  constructor(leading: Leading) {
+  constructor(leading: Leading, runsContainer?: RunsContainer) {
     this.#leading = leading;
+    this.#containers = new LiveContainers(leading, runsContainer);
   }
 
   /** Enqueues the dependents of a service that was created, removed or changed. */
@@ -162,9 +165,9 @@ export class Waits {
       if (ids.has(row.serviceId) && (mayChangeCondition || text !== '')) enqueue(waitKey(id));
   }
 
-  /** Enqueues the services that wait, because a node decides whether a dependency is on its way. */
-  onNode(enqueue: Enqueue): void {
-    for (const [id, { text }] of this.#waiting) if (text !== '') enqueue(waitKey(id));
+  /** Enqueues all dependents, because nodes and failovers decide whether a dependency runs or is on its way. */
+  checkAll(enqueue: Enqueue): void {
+    for (const id of this.#waiting.keys()) enqueue(waitKey(id));
   }
 
   /**
@@ -220,7 +223,7 @@ export class Waits {
     const jobs: ServiceSpec[] = [];
     waiting.ids.clear();
     for (const need of [...waiting.needs, ...this.#restoredNeeds(waiting)]) {
-      const obstacle = obstacleOf(need, yield* this.#dependency(service, need, waiting));
+      const obstacle = obstacleOf(need, yield* this.#dependency(service, need, waiting, enqueue));
       if (obstacle === undefined) continue;
       obstacles.push(obstacle);
       const other = this.#leading.store.head((view) => view.services.byName(need.name));
@@ -281,6 +284,7 @@ export class Waits {
     service: Service,
     { name, condition }: Need,
     { ids }: Waiting,
+    enqueue: Enqueue,
   ): Part<DependencyState> {
     const { store } = this.#leading;
     const other = store.head((view) => view.services.byName(name));
@@ -294,7 +298,12 @@ export class Waits {
     if (circle !== undefined) return { is: 'waiting for us', circle: circleText(circle) };
     const isEnough = ({ runs, hasStarted, isBusy }: Progress): boolean =>
       ({ started: hasStarted, healthy: runs, completed: isBusy })[condition ?? 'healthy'];
-    const { progress, outcome } = yield* readProgress(this.#leading, other, isEnough);
+    // If only the node's daemon has stopped, the task still serves until the failover (SVC135).
+    const isLost = (view: View, row: TaskRow): boolean =>
+      condition !== 'completed' &&
+      isKeptUntilFailover(view, row) &&
+      !this.#containers.isConfirmed(row, view.nodes.get(row.nodeId), () => this.checkAll(enqueue));
+    const { progress, outcome } = yield* readProgress(this.#leading, other, isEnough, isLost);
     const { runs, hasStarted } = progress;
     const rules = rulesOf(other);
     const ends = runsToEnd(other.spec);
