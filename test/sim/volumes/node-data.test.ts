@@ -471,9 +471,10 @@ test('[BIND30] a task waits if its volume has come to another node than its stat
   assert.match(errorOf(), /file \.\/acme\.json, which is on node .*other data .* is elsewhere/);
 });
 
-test('[BIND15] a drain fails for a state file, and warns of another changed file', async () => {
+test('[BIND15] a drain is refused for a state file that nodes cannot copy, and warns of another changed file', async () => {
   const state = await withChangedFile({ mounts: [], file: 'rw,state:./acme.json' });
   const drain = { nodeId: state.home };
+  assert.match(state.findings({ drain }), /^refusal: service db would stop.*acme\.json/m);
   assert.match(state.findings({ drain }), /^failure: cannot move service db: .*acme\.json/m);
   assert.match(
     state.findings({ drain: { ...drain, leaveVolumes: true } }),
@@ -487,7 +488,7 @@ test('[BIND15] a drain fails for a state file, and warns of another changed file
   );
 });
 
-/** A service with a changed file that is no state file, on nodes that copy such files. */
+/** A service with a changed file, on nodes that copy files. */
 async function withCopiedFile(options: Options = {}) {
   /** By node. A node's entry in `errors` is its answer to each order. */
   const [files, errors] = [new Map<string, string>(), new Map<string, string>()];
@@ -512,13 +513,18 @@ async function withCopiedFile(options: Options = {}) {
   return { ...opened, files, errors, found, recorded };
 }
 
-for (const [kind, labels] of Object.entries({
-  plain: {},
-  routed: { 'com.skein.route.0': 'shop.test', 'com.skein.update-defaults': 'routed' },
+const STATE_FILE = 'rw,state:./db.json';
+const ROUTED = { 'com.skein.route.0': 'shop.test', 'com.skein.update-defaults': 'routed' };
+
+for (const [kind, options] of Object.entries({
+  'file of a plain': {},
+  'file of a routed': { labels: ROUTED },
+  'state file of a plain': { file: STATE_FILE },
+  'state file of a routed': { file: STATE_FILE, labels: ROUTED },
 })) {
-  test(`[BIND34] a drain copies the changed file of a ${kind} service with its last writes, also back`, async () => {
+  test(`[BIND34] [BIND36] a drain copies the changed ${kind} service with its last writes, also back`, async () => {
     const { cluster, set, pass, where, running, findings, home, files, found, recorded } =
-      await withCopiedFile({ labels });
+      await withCopiedFile(options);
     assert.equal(findings({ drain: { nodeId: home } }), '');
     running().engine.stopMs = 8000;
     await cluster.setNode(home, { availability: DRAIN });
@@ -562,6 +568,58 @@ test('[BIND34] a task waits while its file cannot be copied, also under a new le
   errors.clear();
   await pass(20);
   assert.deepEqual(found, ['ana']);
+});
+
+test('[BIND30] [BIND37] the task of a state file waits for a node that is down, also during the copy', async () => {
+  for (const isDraining of [false, true]) {
+    const { running, pass, set, home, errors, found } = await withCopiedFile({ file: STATE_FILE });
+    const { engine } = running();
+    errors.set(home, 'the node is down');
+    if (isDraining) await set(home, DRAIN);
+    engine.isCutOff = true;
+    await pass(120);
+    await set(home, DRAIN);
+    assert.deepEqual(found, []);
+    errors.clear();
+    engine.isCutOff = false;
+    await pass(60);
+    assert.deepEqual(found, ['ana']);
+  }
+});
+
+test('[BIND36] a state file follows its volume, but still prevents an automatic failover', async () => {
+  const { cluster, crash, where, found, other } = await withCopiedFile({
+    mounts: [DATA],
+    file: STATE_FILE,
+  });
+  const whyTied = (isMove: boolean) =>
+    cluster.stage.store.view((view) => whyTiedDown(view, volumeRecords.all(view), isMove));
+  assert.equal(whyTied(true), undefined);
+  assert.match(whyTied(false) ?? '', /changed file/);
+  cluster.engines.find(({ id }) => id === other)?.volumes.set('data', 'moved');
+  await cluster.write((tx) => {
+    for (const { id, value } of volumeRecords.all(tx))
+      volumeRecords.update(tx, id, {
+        ...value,
+        home: value.home && { ...value.home, nodeId: other, hostname: other },
+      });
+  });
+  await crash();
+  assert.deepEqual([found, where()], [['ana'], [other]]);
+});
+
+test('[BIND15] [BIND36] a state file that several tasks may use at once is not copied', async () => {
+  const update = { order: UpdateConfigUpdateOrder.START_FIRST };
+  for (const options of [{ replicas: 2 }, { update }, undefined]) {
+    const { deploy, set, findings, home, files } = await withCopiedFile({
+      file: STATE_FILE,
+      ...options,
+    });
+    if (options === undefined) await deploy('reader', { mounts: [], file: 'ro,state:./db.json' });
+    assert.match(findings({ drain: { nodeId: home } }), /^refusal: service db would stop/m);
+    await set(home, DRAIN);
+    assert.deepEqual([...files.keys()], [home]);
+  }
 });
 
 test('[BIND35] no task waits for a file whose node is down, and the file stays on record', async () => {

@@ -1,7 +1,11 @@
 /** Keeps a task on the node that has what was written to its sent files (BIND12, BIND30). */
 import { constraintTest } from '../../../../shared/model/placement/constraints.ts';
 import { type KeptVersion, keptVersionsOf } from '../../../../shared/model/data/mount-labels.ts';
-import { isAvailable, mayStillRunTasks } from '../../../../shared/model/nodes/node-status.ts';
+import {
+  isAvailable,
+  isOnlyDrained,
+  mayStillRunTasks,
+} from '../../../../shared/model/nodes/node-status.ts';
 import { CAUSE_WORDS } from '../../../../shared/model/tasks/task-cause.ts';
 import { stackOf } from '../../../../shared/stack/labels.ts';
 import type { Node, Service } from '../../../../shared/wire/gen/objects.ts';
@@ -12,6 +16,7 @@ import {
   staysWith,
   waysToUntie,
 } from '../../../workloads/volumes/node-data/file-copies.ts';
+import { isMovable } from '../../../workloads/volumes/node-data/file-moves.ts';
 import { nodesText } from '../../../workloads/volumes/node-data/find-sources.ts';
 import { couldNotPrepare, newestFirst } from '../services/core/tasks.ts';
 import { narrow, nowhere, type Pin } from './pin.ts';
@@ -53,7 +58,7 @@ const leadOf = ({ name }: KeptVersion, home: Node): string =>
 const STILL_SERVING =
   'The old task may still be serving and writing to the file, so repair or restart that node. A copy is complete only after that task has stopped. ';
 
-/** Narrows a pin to the node on which the service's state files have been changed. */
+/** Narrows a pin to the node on which the service's state files have been changed, unless they can follow a task that has to leave (BIND36). */
 export function withFileTies(view: View, task: Claimant, pin: Pin): Pin {
   const hasFiles = keptVersionsOf(task.spec).length > 0;
   const spec = hasFiles ? view.services.get(task.serviceId)?.spec : undefined;
@@ -66,6 +71,8 @@ export function withFileTies(view: View, task: Claimant, pin: Pin): Pin {
     const tie = near ?? ties.at(-1);
     const home = view.nodes.get(tie?.copy.nodeId ?? '');
     if (problem !== '' || tie === undefined || home === undefined) break;
+    const mustLeave = isOnlyDrained(home) || near === undefined;
+    if (mustLeave && isMovable(view, spec, tie)) continue;
     const lead = leadOf(tie.file, home);
     const ways = (mayStillRunTasks(home) ? STILL_SERVING : '') + waysToUntie(view, tie);
     if (!isAvailable(home) && !outlastsDrain) return nowhere(`${lead}. ${ways}`);

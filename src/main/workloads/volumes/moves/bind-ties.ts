@@ -6,6 +6,7 @@ import { isSameMachine } from '../machines.ts';
 import { slotsMovingWith, type Volume } from './groups.ts';
 import { hostnameOf, tiesOf } from '../node-data/binds.ts';
 import { fileTiesOf, waysToUntie } from '../node-data/file-copies.ts';
+import { isMovable } from '../node-data/file-moves.ts';
 import { printable } from '../../../../shared/restic/output.ts';
 
 const tiesOfVolumes = (view: View, volumes: readonly Volume[]) =>
@@ -16,10 +17,15 @@ const tiesOfVolumes = (view: View, volumes: readonly Volume[]) =>
 const areOn = (view: View, volumes: readonly Volume[], nodeId: string): boolean =>
   volumes.every(({ value }) => isSameMachine(view, nodeId, value.home?.nodeId ?? ''));
 
-function whyTiedByFile(view: View, volumes: readonly Volume[]): string | undefined {
+function whyTiedByFile(
+  view: View,
+  volumes: readonly Volume[],
+  isMove: boolean,
+): string | undefined {
   for (const { service } of slotsMovingWith(view, volumes)) {
-    const tie = fileTiesOf(view, service.spec).find(({ copy }) =>
-      areOn(view, volumes, copy.nodeId),
+    const tie = fileTiesOf(view, service.spec).find(
+      (each) =>
+        areOn(view, volumes, each.copy.nodeId) && !(isMove && isMovable(view, service.spec, each)),
     );
     if (tie !== undefined)
       return `service ${service.spec.annotations.name} also uses the changed file ${printable(tie.file.name)}, which does not move. ${waysToUntie(view, tie)}`;
@@ -27,10 +33,17 @@ function whyTiedByFile(view: View, volumes: readonly Volume[]): string | undefin
   return undefined;
 }
 
-/** Why these volumes cannot leave their host; undefined if nothing keeps them there. */
-export function whyTiedDown(view: View, volumes: readonly Volume[]): string | undefined {
+/**
+ * Why these volumes cannot leave their host; undefined if nothing keeps them there.
+ * @param isMove unlike a failover, a move can copy files from that host
+ */
+export function whyTiedDown(
+  view: View,
+  volumes: readonly Volume[],
+  isMove = false,
+): string | undefined {
   const tie = tiesOfVolumes(view, volumes).find(({ home }) => areOn(view, volumes, home.nodeId));
-  if (tie === undefined) return whyTiedByFile(view, volumes);
+  if (tie === undefined) return whyTiedByFile(view, volumes, isMove);
   return (
     `service ${tie.service.spec.annotations.name} also uses the bind mount ${tie.path} on node ` +
     `${hostnameOf(view, tie.home)}, which does not move. Copy that directory to another node first, ` +

@@ -6,6 +6,7 @@ import {
   warning,
 } from '../../../../shared/client/consequences/facts.ts';
 import { skeinCommand } from '../../../../shared/client/diagnosis/diagnosis.ts';
+import { isAvailable } from '../../../../shared/model/nodes/node-status.ts';
 import { printable } from '../../../../shared/restic/output.ts';
 import type { PlannedChange } from '../../../../shared/wire/gen/consequences.ts';
 import type { View } from '../../../cluster/store/view.ts';
@@ -18,7 +19,7 @@ import {
   staysWith,
   waysToUntie,
 } from '../node-data/file-copies.ts';
-import { wouldFollow } from '../node-data/file-moves.ts';
+import { isMovable, wouldFollow } from '../node-data/file-moves.ts';
 
 const left = (name: string, { file }: FileTie, text: string): Finding =>
   warning('left-behind', name, file.target, text);
@@ -27,11 +28,17 @@ function* stranded(
   view: View,
   name: string,
   tie: FileTie,
-  leaveVolumes: boolean,
+  { leaveVolumes, isUsed }: { readonly leaveVolumes: boolean; readonly isUsed: boolean },
 ): Iterable<Finding> {
   const { nodeId } = tie.copy;
-  const hostname = view.nodes.get(nodeId)?.description?.hostname ?? nodeId;
+  const node = view.nodes.get(nodeId);
+  const hostname = node?.description?.hostname ?? nodeId;
   const what = `the changed file ${printable(tie.file.name)}`;
+  const ways = `${waysToUntie(view, tie)}. For a reboot, drain with --leave-volumes`;
+  if (!leaveVolumes && isUsed && node !== undefined && isAvailable(node)) {
+    const text = `service ${name} would stop, because ${what} cannot be copied to another node. ${ways}`;
+    yield { ...left(name, tie, text), severity: 'refusal' };
+  }
   yield left(
     name,
     tie,
@@ -39,8 +46,7 @@ function* stranded(
   );
   const text =
     `cannot move service ${name}: ${what} is on node ${hostname}, so its task waits for ` +
-    `"${skeinCommand('node', 'update', '--availability', 'active', hostname)}". ${waysToUntie(view, tie)}. ` +
-    'For a reboot, drain with --leave-volumes';
+    `"${skeinCommand('node', 'update', '--availability', 'active', hostname)}". ${ways}`;
   if (!leaveVolumes) yield { ...left(name, tie, text), severity: 'failure' };
 }
 
@@ -63,8 +69,8 @@ export function* leftFiles(
       const isUsed = nodeIds.includes(copy.nodeId);
       const isDrained = drain?.nodeId === copy.nodeId;
       const stays = staysWith(view, spec, file);
-      if (stays && isDrained && (isUsed || nodeIds.length === 0))
-        yield* stranded(view, name, tie, drain.leaveVolumes);
+      if (stays && isDrained && (isUsed || nodeIds.length === 0) && !isMovable(view, spec, tie))
+        yield* stranded(view, name, tie, { leaveVolumes: drain.leaveVolumes, isUsed });
       // A replica that joins another on its node uses the copy that is there.
       const isCopied =
         wouldFollow(view, spec, tie) && nodeIds.every((nodeId) => nodeId === copy.nodeId);

@@ -1,8 +1,12 @@
-/** Which changed files follow their task to another node (BIND34). */
+/** Which changed files follow their task to another node (BIND34, BIND36). */
 import type { Env } from '../../../../shared/kit/env.ts';
 import { isAvailable } from '../../../../shared/model/nodes/node-status.ts';
-import { concurrencyOf } from '../../../../shared/model/data/data-sharing.ts';
-import { hasMountAbility, type KeptVersion } from '../../../../shared/model/data/mount-labels.ts';
+import { asksForOverlap, concurrencyOf } from '../../../../shared/model/data/data-sharing.ts';
+import {
+  hasMountAbility,
+  type KeptVersion,
+  keptVersionsOf,
+} from '../../../../shared/model/data/mount-labels.ts';
 import { bindModeOf } from '../../../../shared/model/data/node-data.ts';
 import { isNodeOrEngineDown } from '../../../../shared/model/tasks/task-condition.ts';
 import { isWanted } from '../../../../shared/model/states.ts';
@@ -25,11 +29,29 @@ export const followsTask = (view: View, spec: ServiceSpec, file: KeptVersion): b
   bindModeOf(spec) !== 'unpinned' &&
   !staysWith(view, spec, file);
 
+const reachesAnyNode = (view: View, { nodeId }: FileCopy): boolean =>
+  copiesFiles(view.nodes.get(nodeId)) &&
+  [...view.nodes.all()].filter(isAvailable).every(copiesFiles);
+
 /** Whether the copy would follow a task to whichever node it gets. */
 export const wouldFollow = (view: View, spec: ServiceSpec, { file, copy }: FileTie): boolean =>
-  followsTask(view, spec, file) &&
-  copiesFiles(view.nodes.get(copy.nodeId)) &&
-  [...view.nodes.all()].filter(isAvailable).every(copiesFiles);
+  followsTask(view, spec, file) && reachesAnyNode(view, copy);
+
+/** Whether only one task at a time uses the file, so that a copy after its end is complete, and splits no data. */
+export const isSoleUser = (view: View, spec: ServiceSpec, file: KeptVersion): boolean =>
+  file.writes &&
+  spec.mode?.case === 'replicated' &&
+  concurrencyOf(spec) <= 1 &&
+  ![spec.update, spec.rollback].some(asksForOverlap) &&
+  [...view.services.all()].every(
+    ({ spec: other }) =>
+      other.annotations.name === spec.annotations.name ||
+      keptVersionsOf(other.task).every(({ secretId }) => secretId !== file.secretId),
+  );
+
+/** Whether a file that ties a service could be copied to another node now (BIND36). */
+export const isMovable = (view: View, spec: ServiceSpec, { file, copy }: FileTie): boolean =>
+  isSoleUser(view, spec, file) && reachesAnyNode(view, copy);
 
 /** The newest copy that a task of this spec would get, on its own node or from another. */
 export const usableCopyOf = (

@@ -2,7 +2,13 @@
 import { createReadStream, existsSync } from 'node:fs';
 import { copyFile, open, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { dirname, join, relative } from 'node:path';
-import { FILE, isChanged, keptPathOf, SENT } from '../../../../shared/host/docker/written-files.ts';
+import {
+  awaitsLog,
+  FILE,
+  isChanged,
+  keptPathOf,
+  SENT,
+} from '../../../../shared/host/docker/written-files.ts';
 import { FilePart } from '../../../../shared/wire/gen/volumes.ts';
 
 /** Well below the size limit of a message. */
@@ -15,6 +21,7 @@ export async function readPart(
 ): Promise<FilePart | undefined> {
   if (!new RegExp(`^[0-9a-f]+/${FILE}$`).test(relative(root, path)) || !existsSync(path))
     return undefined;
+  if (awaitsLog(path)) throw new Error(`the SQLite log of ${path} has not been applied yet`);
   const sent = await readFile(join(dirname(path), SENT), 'utf8');
   await using file = await open(path);
   const { buffer, bytesRead } = await file.read(Buffer.alloc(PART_BYTES), 0, PART_BYTES, offset);

@@ -20,6 +20,7 @@ import {
   lossMarkOf,
   pendingLogOf,
   usesWal,
+  writersRecordOf,
 } from '../../../../../shared/host/docker/written-files.ts';
 import type { FileMount } from '../mounts.ts';
 import type { Inspected } from '../named-container.ts';
@@ -42,12 +43,10 @@ type Writer = {
 
 type User = Writer & { readonly hasWritten: boolean };
 
-const recordOf = (path: string): string => `${path}.writers`;
-
 function writersOf(path: string): readonly Writer[] {
-  if (!existsSync(recordOf(path)) || !existsSync(path)) return [];
+  if (!existsSync(writersRecordOf(path)) || !existsSync(path)) return [];
   const { writers, mtimeMs }: { writers: Writer[]; mtimeMs: number } = JSON.parse(
-    readFileSync(recordOf(path), 'utf8'),
+    readFileSync(writersRecordOf(path), 'utf8'),
   );
   const isStale = writers.length > 1 && mtimeMs !== statSync(path).mtimeMs;
   return isStale ? writers.map((writer) => ({ ...writer, isStale })) : writers;
@@ -66,7 +65,7 @@ async function replace(path: string, data: string | AsyncIterable<Buffer>): Prom
 }
 
 const record = (path: string, writers: readonly Writer[]): Promise<void> =>
-  replace(recordOf(path), JSON.stringify({ writers, mtimeMs: statSync(path).mtimeMs }));
+  replace(writersRecordOf(path), JSON.stringify({ writers, mtimeMs: statSync(path).mtimeMs }));
 
 async function addWriter(path: string, writer: Writer): Promise<void> {
   if (headerOf(path) === undefined) return;
@@ -231,7 +230,7 @@ export class SqliteRecovery {
       // A log that is partly applied cannot be given up.
       const wayOut = existsSync(pendingLogOf(path))
         ? ''
-        : `. To start without them, delete ${recordOf(path)} on the node`;
+        : `. To start without them, delete ${writersRecordOf(path)} on the node`;
       throw new FatalError(
         `cannot recover the last writes to an SQLite database: ${whyOf(error)}${wayOut}`,
         { cause: error },
