@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
-import { mkdir, mkdtempDisposable, rm } from 'node:fs/promises';
+import { mkdir, mkdtemp, mkdtempDisposable, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
@@ -247,7 +247,7 @@ test('[CHG31] [CHG43] [REM33] a build needs the files of its context, and a repo
     await project.write('.dockerignore', lines);
     assert.match((await deploy()).stderr, /sparse checkout: docs\/a\.txt/, lines);
   }
-  using docker = new FakeDocker(directory.path);
+  using docker = new FakeDocker(await mkdtemp(join(directory.path, 'sparse-')));
   const refused = project.deploy('services: { web: { build: . } }', 'sparse');
   await assert.rejects(refused, /sparse checkout: docs\/a\.txt[^]*--yes/);
   assert.deepEqual(docker.takeCalls(/build/), []);

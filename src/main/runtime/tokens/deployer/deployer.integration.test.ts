@@ -246,7 +246,10 @@ test('a deployer', async (t) => {
     await releases.ListReleases({ stack: 'staging' });
     await assert.rejects(releases.GetRelease({ stack: 'staging', number: 1 }), DENIED);
     await assert.rejects(releases.ListReleases({ stack: 'shop_next' }), DENIED);
-    await releases.ListBuildArguments({ stack: 'staging', number: 1 });
+    // The call is allowed, but staging has no release.
+    await assert.rejects(releases.ListBuildArguments({ stack: 'staging', number: 1 }), {
+      code: Code.NOT_FOUND,
+    });
     await assert.rejects(releases.ListBuildArguments({ stack: 'shop_next', number: 1 }), DENIED);
     await assert.rejects(releases.LockStack({ stack: 'shop_next', lockId: 'a' }), DENIED);
     const { id: serviceId } = await stored('shop_next_web');
