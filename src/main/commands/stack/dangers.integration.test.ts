@@ -89,14 +89,15 @@ services:
 
 longTest('[CHG22] the rollback of --atomic warns, and is never refused', async () => {
   await using project = await openProject(socket);
-  await project.deploy(withWorker('c.test:80', ''), 'atomic');
+  await project.deploy(withWorker('c.test:80,auth-forward=http://web/old', ''), 'atomic');
   const crash = 'skein.sim.run-ms: "0", skein.sim.exit-code: "1"';
-  const file = await project.write('compose.yaml', withWorker('c.test:80,allow=::1', crash));
+  const route = 'c.test:80,auth-forward=http://web/new,allow=::1';
+  const file = await project.write('compose.yaml', withWorker(route, crash));
   const terminal = new FakeTerminal();
   const words = ['-c', file, '--resolve-image=never', '--atomic', '--refuse-dangerous', 'atomic'];
   await assert.rejects(project.run('stack:deploy', words, terminal), { exitCode: 5 });
-  assert.match(terminal.stderr, /^Warning: route c.test loses its allow, and becomes public/m);
-  assert.equal(await allowOf('atomic_web'), undefined);
+  assert.match(terminal.stderr, /^Warning: route c.test returns to its earlier auth/m);
+  assert.deepEqual(await allowOf('atomic_web'), ['::1/128']);
 });
 
 test('[CHG11] [CHG12] a release has the commit of its image, and an older one is refused', async () => {
