@@ -44,6 +44,7 @@ export function alone(world: World): Stage {
     begin,
     end,
     delayCommits: (msMax) => (commitMsMax = msMax),
+    clockErrorMs: () => errorMs,
     setClock: (ms) => (errorMs = ms),
   };
 }

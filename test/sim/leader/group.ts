@@ -40,6 +40,7 @@ export class GroupStage implements Stage {
   readonly #members = new Map<SimulatedManager, Member>();
   /** The latest time at which a leadership ended, by its own clock. */
   #ledUntilMs = 0;
+  #lastLeader: SimulatedManager | undefined;
 
   constructor(world: World) {
     this.#world = world;
@@ -100,6 +101,10 @@ export class GroupStage implements Stage {
 
   delayCommits(msMax: number): void {
     for (const { disk } of this.#managers) disk.syncMsMax = msMax / 2;
+  }
+
+  clockErrorMs(): number {
+    return this.#lastLeader?.clockOffsetMs ?? 0;
   }
 
   setClock(errorMs: number): void {
@@ -171,6 +176,7 @@ export class GroupStage implements Stage {
         end();
         if (!leads) return;
         this.#checkStore(manager.name, store);
+        this.#lastLeader = manager;
         leader.begin();
       },
       onCrash: () => {

@@ -19,6 +19,8 @@ export type Stage = {
   readonly end: () => void;
   /** From now on a commit takes up to about so long. */
   readonly delayCommits: (msMax: number) => void;
+  /** The error of the host's clock on the manager that last began to lead, and so wrote the latest commit. */
+  readonly clockErrorMs: () => number;
   /** The clock of who leads is set, to be off by so much. */
   readonly setClock: (errorMs: number) => void;
 };

@@ -3,8 +3,10 @@ import assert from 'node:assert/strict';
 import type { Commit } from '../../../src/main/cluster/store/transaction.ts';
 import { copyHistories, volumeRecords } from '../../../src/main/workloads/volumes/stored.ts';
 import { unknownCopiesOf } from '../../../src/shared/model/data/unknown-copies.ts';
+import { hostDate } from '../../../src/shared/model/host-time.ts';
 import { TaskState } from '../../../src/shared/wire/gen/types.ts';
 import {
+  SetAsideDataReason,
   VolumeOperationKind,
   type VolumeRecord,
   VolumeRecordState,
@@ -64,6 +66,8 @@ export class LastWrites {
   readonly #ledgers = new Map<string, Ledger>();
   /** The engine that a user is adopting, or none for a reset, while that is being written. */
   readonly #declared = new Map<string, SimulatedEngine | undefined>();
+  /** By the time of a move's source: the error of the manager's host that dated it. The engines' clocks are right. */
+  readonly #clockErrorsMs = new Map<number, number>();
 
   constructor(cluster: VolumeCluster, names: readonly string[]) {
     this.#cluster = cluster;
@@ -92,7 +96,8 @@ export class LastWrites {
   }
 
   /** The same for a failover, which may lose only what was written after the time that it states. */
-  askSince(name: string, operationId: string, sinceMs: number): void {
+  askSince(name: string, operationId: string, statedMs: number): void {
+    const sinceMs = statedMs - (this.#clockErrorsMs.get(statedMs) ?? 0);
     const ledger = this.#ledgers.get(name);
     ledger?.asked.set(operationId, () => {
       const first = ledger.history.findLastIndex(({ atMs }) => atMs < sinceMs - WRITE_MS);
@@ -114,13 +119,23 @@ export class LastWrites {
         Object.assign(ledger, { holder, accepted, wasReplaced: true });
         if (holder !== undefined) this.#note(ledger, [holder.volumes.get(name)]);
         ledger.asked.clear();
-      } else if (operation.kind !== VolumeOperationKind.MOVE) {
+      } else if (operation.kind === VolumeOperationKind.MOVE) {
+        this.#noteMove(value);
+      } else {
         const accepted = ledger.asked.get(operation.id);
         assert.ok(accepted, `${name} is replaced, although a user has since declared other data`);
         Object.assign(ledger, { holder: undefined, wasReplaced: true });
         this.#note(ledger, accepted());
       }
     }
+  }
+
+  #noteMove({ setAside, epoch }: VolumeRecord): void {
+    const source = setAside.find(
+      (data) => data.reason === SetAsideDataReason.MOVED && data.epoch === epoch - 1,
+    );
+    if (source !== undefined)
+      this.#clockErrorsMs.set(hostDate(source.at).getTime(), this.#cluster.stage.clockErrorMs());
   }
 
   /** A volume has data once a task has prepared it (VOL1), even if that task then only waits. A copy may have that data. */
