@@ -5,6 +5,7 @@ import { planFailover } from '../../../src/main/workloads/volumes/moves/failover
 import { volumeRecords } from '../../../src/main/workloads/volumes/stored.ts';
 import { unusedCopySentences } from '../../../src/shared/model/data/failover-mismatch.ts';
 import { completeCopiesOf } from '../../../src/shared/model/data/volume-moves.ts';
+import { hostDate } from '../../../src/shared/model/host-time.ts';
 import { SetAsideDataReason } from '../../../src/shared/wire/gen/volume_records.ts';
 import { FailOverVolumeRequest } from '../../../src/shared/wire/gen/volumes.ts';
 import { MovingCluster } from './moving-cluster.ts';
@@ -44,6 +45,29 @@ for (const isOld of [false, true]) {
     assert.deepEqual(keptCopies(cluster), []);
   });
 }
+
+test('[VMOV143] after a clock was ahead, a failover to the source of a move states which writes it loses', async () => {
+  const cluster = await MovingCluster.withDb({}, 1n, 2);
+  cluster.stage.setClock(8 * 3_600_000);
+  await cluster.pass(2);
+  cluster.stage.setClock(0);
+  await cluster.pass(60);
+  const former = cluster.home();
+  await cluster.move();
+  await cluster.until('it has moved', () => cluster.home() !== former);
+  const movedMs = cluster.world.time.nowMs();
+  const lastKeptMs = Number(cluster.latest.get('data'));
+  await cluster.settle();
+  await cluster.pass(60);
+  cluster.home().kill(true);
+  await cluster.pass(120);
+  await cluster.failOver();
+  cluster.accept('data', (data) => Number(data) === lastKeptMs);
+  const statedMs = hostDate(cluster.record().operation?.dataAt).getTime();
+  assert.ok(lastKeptMs <= statedMs && statedMs <= movedMs, `off by ${statedMs - movedMs} ms`);
+  await cluster.settle();
+  assert.equal(cluster.home(), former);
+});
 
 async function withTwoCopies() {
   const cluster = await MovingCluster.withDb({}, 1n, 3);

@@ -273,7 +273,11 @@ test('[VMOV10] only the source of a move is deleted after seven days, and a name
   await cluster.write((tx) =>
     volumeRecords.update(tx, id, {
       ...record,
-      setAside: record.setAside.map((each) => ({ ...each, at })),
+      setAside: record.setAside.map((each) => ({
+        ...each,
+        at,
+        position: each.position && { ...each.position, earliest: at, latest: at },
+      })),
     }),
   );
   await cluster.pass(15);

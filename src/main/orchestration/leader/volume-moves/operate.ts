@@ -1,4 +1,5 @@
 /** Gathers the facts about an operation, and writes the step that follows from them. */
+import { hostMs } from '../../../../shared/kit/env.ts';
 import { timestampOf } from '../../../../shared/model/time.ts';
 import { isWithinNode, operationVerb } from '../../../../shared/model/data/volume-moves.ts';
 import { positionOfSource } from '../../../../shared/model/data/data-order.ts';
@@ -213,6 +214,7 @@ function transitionOf(
         bytes: filled ?? operation.bytes,
         backupAt: backedUpAt(view, member),
         nowMs,
+        hostNowMs: hostMs(env),
       });
     }
     case 'finish':

@@ -16,6 +16,7 @@ import {
 import type { Timestamp } from '../../../../shared/wire/gen/well-known.ts';
 import { rewindsAfter } from '../../../../shared/model/backups/volume-rewinds.ts';
 import {
+  DataPosition,
   SetAsideData,
   SetAsideDataReason,
   type VolumeOperation,
@@ -202,15 +203,16 @@ export type Commit = {
   /** Of the volume's newest backup. */
   readonly backupAt: Timestamp | undefined;
   readonly nowMs: number;
+  readonly hostNowMs: number;
 };
 
 /** The one write that changes the home and raises the epoch (VMOV4). */
 export function committed(
   record: Operated,
-  { leavesData, undoesMigration, bytes, backupAt, nowMs }: Commit,
+  { leavesData, undoesMigration, bytes, backupAt, nowMs, hostNowMs }: Commit,
 ): Transition {
   const { operation, unswapped, home } = record;
-  const { target, directory, kind, isRevert, otherNames } = operation;
+  const { target, directory, kind, isRevert, otherNames, stepAt } = operation;
   const replacesData = kind === RESTORE || isRevert;
   const joint =
     otherNames.length === 0 ? undefined : { otherNames, isRevert, at: timestampOf(nowMs) };
@@ -220,8 +222,13 @@ export function committed(
     place: home,
     directory: `${directoryOf(operation.id)}-former`,
     reason: reasonOf(operation),
+    // A failover to a move's source states this time, and the leader's clock can be ahead of all hosts.
+    at: timestampOf(kind === MOVE ? hostNowMs : nowMs),
     // A move's source has not changed since its tasks stopped, which is when the final pass began.
-    at: kind === MOVE ? operation.stepAt : timestampOf(nowMs),
+    position:
+      kind === MOVE
+        ? DataPosition.create({ epoch: record.epoch, earliest: stepAt, latest: stepAt })
+        : undefined,
     bytes: kind === MOVE ? bytes : 0,
     pending: true,
     replacedBy: kind === FAILOVER && !isRevert ? operation.dataAt : undefined,
