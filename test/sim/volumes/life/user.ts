@@ -220,9 +220,14 @@ export class User {
     )?.data;
   }
 
-  /** Whether a write was made to one of these volumes. */
+  /** Whether a write was made to one of these volumes, or is in one now: a restore can bring it from an earlier anonymous volume. */
   #isIn(names: readonly string[]): (write: Write) => boolean {
-    return (write) => names.includes(write.volume);
+    const { writes, invariants } = this.#life;
+    const volumes = invariants.places.filter(
+      ({ name, directory }) => directory === '' && names.includes(name),
+    );
+    const held = writes.in(...volumes.map(({ data }) => data));
+    return (write) => names.includes(write.volume) || held.has(write);
   }
 
   #about(names: readonly string[], what: Omit<Said, 'part' | 'name'>): Said[] {
