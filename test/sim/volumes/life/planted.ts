@@ -24,7 +24,8 @@ export const LIFE_BUGS: Readonly<Record<string, Bug>> = {
     changes: [
       {
         right: '.toSorted(newestFirst)',
-        wrong: '.toSorted((a, b) => millisOf(b.at) - millisOf(a.at))',
+        wrong:
+          '.toSorted((...pair) => pair.map(({ at, position }) => millisOf(position.isCopy ? at : position.latest)).reduce((a, b) => b - a))',
       },
     ],
   },
