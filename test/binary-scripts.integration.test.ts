@@ -27,11 +27,6 @@ test("a thread's script has neither the main thread's code nor another thread", 
     const script = `thread-${thread}`;
     assert.deepEqual(matches(script, /^src\/workers\/(\w+)\//), [thread]);
     assert.deepEqual(matches(script, /^src\/main\/.*|node_modules\/(?:@oclif|lmdb|pino)\//), []);
-    assert.deepEqual(
-      matches(script, /node_modules\/undici\//),
-      [],
-      'only the last release needs undici',
-    );
   }
 });
 

@@ -14,7 +14,6 @@ import {
 } from '../networks/port-options.ts';
 import { isLoopback } from '../nodes/engines.ts';
 import { routeName, withRoutes } from '../routes/http-routes.ts';
-import { withRouteFallbacks } from '../routes/route-fallbacks.ts';
 import { admitsMore, match, routesIn } from '../routes/route-matching.ts';
 import { authTarget } from '../routes/route-options.ts';
 import type { Route } from '../routes/route-syntax.ts';
@@ -54,7 +53,7 @@ function withProtection(spec: ServiceSpec, current: Specs, removed: Specs): Serv
     return admitsMore(path, route) ? route : [];
   });
   const routes = [...kept, ...paths];
-  return deepEqual(routes, old) ? spec : withRouteFallbacks(withRoutes(spec, routes));
+  return deepEqual(routes, old) ? spec : withRoutes(spec, routes);
 }
 
 const covers = (earlier: string, address: string): boolean =>
