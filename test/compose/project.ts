@@ -254,7 +254,7 @@ class Generator {
       defaultKeyType: 'PLAIN',
       defaultStringType: dice.pick(['PLAIN', 'PLAIN', 'QUOTE_DOUBLE', 'QUOTE_SINGLE']),
     }).replaceAll('"<<":', '<<:');
-    if (dice.chance(0.05)) this.#files.set(path, Buffer.from(`\ufeff${text}`, 'utf16le'));
+    if (dice.chance(0.05)) this.#files.set(path, Buffer.from(`\ufeff${text}`));
     else this.#save(path, `${dice.pick(['', '', '---\n', '# a comment\n'])}${text}`);
   }
 

@@ -144,7 +144,7 @@ export async function readProject(
 function mayDefine(path: string, names: readonly string[]): boolean {
   try {
     const text = readFileSync(path, 'utf8');
-    // No file declares the default network, and the search cannot read included files or UTF-16.
+    // No file declares the default network, and the search cannot read included files or other encodings.
     return names.includes('default') || [...names, 'include', '\0'].some((n) => text.includes(n));
   } catch {
     // `readProject` reports why.

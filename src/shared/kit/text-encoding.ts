@@ -1,13 +1,21 @@
-/** Text files in UTF-8 or UTF-16. */
+/** Text files are UTF-8. No other encoding is guessed, because a wrong guess could change a password. */
 
-/** Detects the encoding as YAML does: by a byte order mark, or by a zero byte in the first character. */
-export function encodingOf([first, second]: Uint8Array): 'utf-8' | 'utf-16le' | 'utf-16be' {
-  if (first === undefined || second === undefined) return 'utf-8';
-  if ((first === 0xff && second === 0xfe) || (first !== 0 && second === 0)) return 'utf-16le';
-  if ((first === 0xfe && second === 0xff) || (first === 0 && second !== 0)) return 'utf-16be';
-  return 'utf-8';
+export const NOT_UTF8 = 'it is not UTF-8 text; save it as UTF-8';
+
+/** The text without a byte order mark, or undefined for any other encoding. */
+export function textIfUtf8(bytes: Uint8Array): string | undefined {
+  // UTF-16 without a byte order mark can be valid UTF-8, but has NUL bytes.
+  if (bytes.includes(0)) return undefined;
+  try {
+    return new TextDecoder('utf-8', { fatal: true }).decode(bytes);
+  } catch {
+    return undefined;
+  }
 }
 
-/** Drops a byte order mark, and replaces invalid bytes with U+FFFD. */
-export const looseTextOf = (bytes: Uint8Array): string =>
-  new TextDecoder(encodingOf(bytes)).decode(bytes);
+/** @throws Error for any other encoding; the caller names the file */
+export function utf8Text(bytes: Uint8Array): string {
+  const text = textIfUtf8(bytes);
+  if (text === undefined) throw new Error(NOT_UTF8);
+  return text;
+}

@@ -250,13 +250,7 @@ services:
           two
 `;
   const desired = read(text);
-  const utf16 = Buffer.from(`\ufeff${text}`, 'utf16le');
-  for (const bytes of [
-    Buffer.from(`\ufeff${text}`),
-    Buffer.from(text.replaceAll('\n', '\r\n')),
-    utf16,
-    Buffer.from(utf16).swap16(),
-  ]) {
+  for (const bytes of [Buffer.from(`\ufeff${text}`), Buffer.from(text.replaceAll('\n', '\r\n'))]) {
     assert.deepEqual(readClusterFile(bytes, PATH, around), desired);
   }
 });

@@ -4,9 +4,9 @@ import type { FileKind } from './compose/kind.ts';
 import type { Source } from './compose/project/project.ts';
 import { projectName } from './compose/project/project-name.ts';
 import { Outside, type FileContext } from './outside.ts';
+import { textOf } from './source/encoding.ts';
 import { withVariables } from './source/interpolation.ts';
 import { treeOf } from './source/yaml.ts';
-import { looseTextOf } from '../kit/text-encoding.ts';
 
 /** The default name, derived from the file's path. */
 export function nameFrom(path: string): string {
@@ -24,9 +24,9 @@ export function nameFrom(path: string): string {
     : name;
 }
 
-/** The cluster's name. It can be read even from an invalid file. */
+/** The cluster's name. It can be read even from invalid YAML. @throws ConfigError if the file is not text */
 export function clusterName({ path, bytes }: Source, around: FileContext, kind: FileKind): string {
-  const { tree } = treeOf(looseTextOf(bytes), path);
+  const { tree } = treeOf(textOf(bytes, path), path);
   if (kind === 'compose') return projectName([tree], path, new Outside(path, around, [], []));
   const written = tree.kind === 'entries' ? tree.entries.get('name')?.value : undefined;
   const variables = new Outside(path, around, []).variablesAt(tree.place);

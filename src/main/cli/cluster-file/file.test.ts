@@ -19,13 +19,9 @@ test('[CFL11] a file means the same however it is saved', () => {
   const clean = read(FILE);
   assert.deepEqual(clean.servers[0]?.labels, { zone: '01' });
   assert.deepEqual(clean.servers[0]?.pool, { case: 'fileBytes', value: 2 ** 30 });
-  for (const saved of [
-    `\uFEFF${FILE}`,
-    FILE.replaceAll('\n', ' \r\n'),
-    FILE.trimEnd(),
-    Buffer.from(`\uFEFF${FILE}`, 'utf16le'),
-  ])
+  for (const saved of [`\uFEFF${FILE}`, FILE.replaceAll('\n', ' \r\n'), FILE.trimEnd()])
     assert.deepEqual(read(saved), clean);
+  assert.throws(() => read(Buffer.from(FILE, 'utf16le')), /cluster\.yaml:1:2: .*as UTF-8/);
 });
 
 test('[CFL3] the order of the servers is not that of their lines', () => {

@@ -6,7 +6,7 @@ import { ConfigError } from '../../../shared/stack/problems.ts';
 import { keys, matching, type Shape } from '../../../shared/stack/source/shapes.ts';
 import type { Problem, SourcePosition } from '../../../shared/stack/source/tree.ts';
 import { CommandError } from '../command-error.ts';
-import { secretFile, secretText } from '../keys/secret-file.ts';
+import { secretFile, trimLines } from '../keys/secret-file.ts';
 import type { Note } from './section.ts';
 
 export type Reference = {
@@ -50,7 +50,7 @@ export const reference: Shape<Reference> = {
 export async function readSecret(wanted: Reference): Promise<Secret> {
   const { key, place, from, source } = wanted;
   if (from === 'environment')
-    return { ...wanted, text: secretText(Buffer.from(process.env[source] ?? '')) || undefined };
+    return { ...wanted, text: trimLines(process.env[source] ?? '') || undefined };
   if (!existsSync(source)) return { ...wanted, text: undefined };
   const text = await secretFile(key, source).catch((error: unknown) => {
     if (!(error instanceof CommandError)) throw error;

@@ -23,7 +23,7 @@ import { newClusterSpec } from '../../../shared/model/cluster-defaults.ts';
 import { addressPoolsOf } from '../flags/address-pool-flag.ts';
 import { EDITS, type Setting, withLogOptions } from './setting-edits.ts';
 import { ACME_CA, externalAccountOf } from '../https/settings.ts';
-import { secretText } from '../keys/secret-file.ts';
+import { trimLines } from '../keys/secret-file.ts';
 import { allChecked, checkedAt, keyOfFlag, refuseIf } from './checks.ts';
 import { words } from './named-objects.ts';
 import {
@@ -115,7 +115,7 @@ function plainSetting(flag: string, { edit, read }: Setting): Shape<Planner> {
 }
 
 const acmeCa = setting(reference, async (source, { subject, spec, textOf }) => {
-  const stored = secretText(Buffer.from(ACME_CA.read(spec)));
+  const stored = trimLines(ACME_CA.read(spec));
   const pem = await textOf(source, stored);
   if (pem === stored) return undefined;
   return update(subject, `from ${source.source}`, (current) => ACME_CA.edit(current, `${pem}\n`));
@@ -154,7 +154,7 @@ const externalCa = setting(
     const externalCas: ExternalCA[] = [];
     for (const { url, cacert } of wanted.filter((each) => each !== undefined)) {
       const old = stored.find((each) => each.url === url) ?? ExternalCA.create({ url });
-      const oldPem = secretText(old.caCert);
+      const oldPem = trimLines(new TextDecoder().decode(old.caCert));
       const pem = cacert === undefined ? oldPem : await textOf(cacert, oldPem);
       externalCas.push(pem === oldPem ? old : { ...old, caCert: Buffer.from(`${pem}\n`) });
     }

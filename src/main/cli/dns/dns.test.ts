@@ -13,7 +13,7 @@ const KNOT =
 test('a key file may have the form of BIND or Knot, as any editor saves it', () => {
   for (const text of [BIND, KNOT, 'hmac-sha512:skein:ab//c+Q=\n']) {
     const saved = Buffer.from(`\uFEFF${text.replaceAll('\n', ' \r\n')}`);
-    assert.deepEqual(parseKeyFile(secretText(saved)), KEY);
+    assert.deepEqual(parseKeyFile(secretText('key', saved)), KEY);
   }
   assert.deepEqual(parseKeyFile(KEY.secret), { name: '', algorithm: '', secret: KEY.secret });
   assert.equal(parseKeyFile(BIND + BIND).secret, '');

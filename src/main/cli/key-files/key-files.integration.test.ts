@@ -43,7 +43,7 @@ function open(t: TestContext) {
 }
 
 test("[KEYF1] a cluster file's secrets are keys, and its public files are not", async (t) => {
-  const { write, keys } = open(t);
+  const { at, write, keys } = open(t);
   write({
     'cluster.yaml': `${SERVERS}skein: 99.0.0
 settings: { acme_ca: { file: ca.pem }, external_ca: [{ cacert: { file: ca.pem } }], acme_eab: { file: eab } }
@@ -57,12 +57,16 @@ tokens: { ci: { ssh_key: { file: ci.pub } } }`,
   assert.deepEqual(await keys(), ['.infra/below', 'above', 'eab', 'key.pem', 'url']);
   write({ 'cluster.yaml': `${naming('a')} }` });
   await assert.rejects(keys(), /cannot tell which files are the cluster's keys[^]*cluster.yaml:2/);
+  fs.writeFileSync(at('cluster.yaml'), `\uFEFF${naming('a')}`, 'utf16le');
+  await assert.rejects(keys(), /cluster.yaml: it is not UTF-8 text/);
 });
 
 test('[KEYF2] .env is a key if stored variables replace values that Git does not track', async (t) => {
   const { directory, at, write, keys } = open(t);
   write({ '.env': '# A comment\nCOMPOSE_PROJECT_NAME=shop\n' });
   assert.deepEqual(await keys(true), []);
+  fs.writeFileSync(at('.env'), '\uFEFFPASSWORD=hush', 'utf16le');
+  assert.deepEqual(await keys(true), ['.env']);
   write({ '.env': 'PASSWORD=hush' });
   assert.deepEqual([await keys(false), await keys(true)], [[], ['.env']]);
   execFileSync('sh', ['-c', 'git init -q && git add -f .env'], { cwd: directory });

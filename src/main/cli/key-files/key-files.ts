@@ -1,7 +1,7 @@
 /** Finds the files that must reach no image and no sent directory: the cluster's keys, and a replaced `.env` (KEYF1, KEYF2). */
 import { existsSync, globSync, readdirSync, readFileSync, realpathSync, statSync } from 'node:fs';
 import { basename, dirname, join, relative, resolve } from 'node:path';
-import { looseTextOf } from '../../../shared/kit/text-encoding.ts';
+import { utf8Text } from '../../../shared/kit/text-encoding.ts';
 import { isComposeSetting } from '../../../shared/model/variables.ts';
 import { entriesOf } from '../../../shared/stack/compose/trees.ts';
 import type { LocalProject } from '../../../shared/stack/outside.ts';
@@ -85,9 +85,11 @@ function secretsIn(tree: Tree, name: string): readonly string[] {
 
 /** @throws CommandError if the file cannot be read, or is no valid YAML */
 function secretsOf(path: string): readonly string[] {
-  const text = looseTextOf(contentIfFile(path) ?? new Uint8Array());
-  // Kubernetes tools and `skein up` have files of the same name.
-  if (!/\bservers["']?\s*:/.test(text) || !text.includes('ssh://')) return [];
+  const bytes = contentIfFile(path) ?? Buffer.alloc(0);
+  // Kubernetes tools and `skein up` have files of the same name. Without NULs, the words are found in any encoding.
+  const words = bytes.toString().replaceAll('\0', '');
+  if (!/\bservers["']?\s*:/.test(words) || !words.includes('ssh://')) return [];
+  const text = reading(path, () => utf8Text(bytes));
   const { tree, isBroken, problems } = treeOf(text, path);
   if (isBroken) {
     throw new CommandError([
@@ -105,7 +107,7 @@ async function replacedDotEnv(project: LocalProject): Promise<readonly KeyFile[]
   const path = realPathOf(join(project.directory, '.env'));
   if (existsSync(path)) {
     // A Python environment may have this name, and Compose's own settings are no secrets.
-    const text = looseTextOf(contentIfFile(path) ?? new Uint8Array());
+    const text = new TextDecoder().decode(contentIfFile(path));
     if ([...rawVariablesOf(text, () => undefined).keys()].every(isComposeSetting)) return [];
     const tracked = ['--literal-pathspecs', 'ls-files', '-z', '--', basename(path)];
     if ((await listFromGit(dirname(path), tracked)).length > 0) return [];

@@ -16,8 +16,6 @@ const formsOf = (text: string): readonly Buffer[] => [
   Buffer.from(text),
   Buffer.from(`\uFEFF${text}\n`),
   Buffer.from(`${text}\n\n`.replaceAll('\n', ' \t\r\n')),
-  utf16(text),
-  utf16(text).swap16(),
 ];
 
 test('a secret file means the same however an editor has saved it', async () => {
@@ -33,10 +31,15 @@ test('a secret file means the same however an editor has saved it', async () => 
       await writeFile(path, bytes);
       assert.deepEqual(await read(), expected);
     }
+    for (const bytes of [utf16(text), utf16(text).swap16()]) {
+      await writeFile(path, bytes);
+      await assert.rejects(read(), /secret: it is not UTF-8 text; save it as UTF-8/);
+    }
   }
-  const random = Buffer.from([0x20, 0xff, 0x0d, 0x0a, 0x80, 0x20]);
+  const random = Buffer.from([0x20, 0x00, 0xff, 0x0d, 0x0a, 0x80, 0x20]);
   await writeFile(path, random);
   assert.deepEqual(await passphrasesOf(path), [random]);
+  assert.deepEqual(await newPassphraseOf(path), random);
   await writeFile(path, ' \r\n');
   await assert.rejects(newPassphraseOf(path), /is empty/);
   assert.deepEqual(await passphrasesOf(path), [Buffer.from(' ')], 'an old backup still opens');
@@ -59,4 +62,6 @@ test("a backup opens with the exact bytes of the passphrase's file, or with its 
   assert.equal(await reread('\uFEFFopen sesame \r\n'), 'state');
   assert.equal(await reread('open sesame'), 'state');
   await assert.rejects(reread('open barley'), /wrong passphrase/);
+  await writeFile(path, utf16('open sesame').swap16());
+  assert.equal(await reread('open sesame'), 'state', 'a backup of 0.7 still opens');
 });

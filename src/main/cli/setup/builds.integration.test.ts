@@ -149,18 +149,18 @@ test('[SET40] a failed download names its cause', async (t) => {
   );
 });
 
-test('checksums are read in any encoding, among other lines', () => {
+test('checksums are read as editors save them, among other lines', () => {
   const sum = 'aB'.repeat(32);
   fc.assert(
     fc.property(
-      fc.string({ unit: 'binary-ascii' }),
+      fc.string({ unit: 'binary-ascii' }).filter((other) => !other.includes('\0')),
       fc.constantFrom('  ', ' *', '  ./'),
       fc.constantFrom('\n', ' \r\n'),
-      fc.constantFrom('utf8', 'utf16le'),
-      (other, gap, end, encoding) => {
-        const content = Buffer.from(`\uFEFF${sum}${gap}a.deb${end}${other}`, encoding);
+      (other, gap, end) => {
+        const content = Buffer.from(`\uFEFF${sum}${gap}a.deb${end}${other}`);
         assert.deepEqual([...checksumsIn(content)], [['a.deb', sum.toLowerCase()]]);
       },
     ),
   );
+  assert.throws(() => checksumsIn(Buffer.from(`${sum}  a.deb`, 'utf16le')), /save it as UTF-8/);
 });

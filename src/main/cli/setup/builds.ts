@@ -7,7 +7,7 @@ import { dirname, join } from 'node:path';
 import { isSea } from 'node:sea';
 import manifest from '../../../../package.json' with { type: 'json' };
 import { whyOf } from '../../../shared/kit/why.ts';
-import { CommandError } from '../command-error.ts';
+import { CommandError, reading } from '../command-error.ts';
 import { download, releaseUrl } from './download.ts';
 import type { Package } from './install.ts';
 import { archiveName, CHECKSUMS, checksumsIn, debName } from './release-files.ts';
@@ -73,7 +73,7 @@ async function readPackage(path: string, { arch }: Target): Promise<Package> {
 type Listed = { readonly name: string; readonly sha256: string; readonly list: string };
 
 function listedIn(list: string, content: Uint8Array, { arch, isDeb }: Target): Listed {
-  const sums = checksumsIn(content);
+  const sums = reading(list, () => checksumsIn(content));
   const name = isDeb === true && sums.has(debName(arch)) ? debName(arch) : archiveName(arch);
   const sha256 = sums.get(name);
   if (sha256 !== undefined) return { name, sha256, list };

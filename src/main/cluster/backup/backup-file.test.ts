@@ -35,7 +35,7 @@ async function* failing(): AsyncIterable<Uint8Array> {
 }
 
 const readAll = (file: string, passphrase?: Uint8Array): string[] => {
-  using backup = new BackupFile(file, passphrase);
+  using backup = new BackupFile(file, ...(passphrase ? [passphrase] : []));
   assert.deepEqual(backup.header, HEADER);
   return [...backup.pieces()].map(String);
 };

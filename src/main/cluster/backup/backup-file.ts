@@ -125,22 +125,22 @@ export class BackupFile implements Disposable {
   readonly #encryptor: Encryptor | undefined;
 
   /**
-   * @param alternative is used if `passphrase` is wrong
+   * @param passphrases tried in order
    * @throws BackupError if the file is not a backup or needs a passphrase; system errors if it cannot be read
    */
-  constructor(path: string, passphrase?: Uint8Array, alternative?: Uint8Array) {
+  constructor(path: string, ...passphrases: readonly Uint8Array[]) {
     this.#fd = openSync(path, 'r');
     try {
       this.#size = fstatSync(this.#fd).size;
       const [first, second] = this.#beginning();
       if (first?.kind !== RecordKind.HEADER) throw new BackupError('has no backup header');
       this.header = BackupHeader.decode(first.payload);
-      if (second?.kind === RecordKind.SEAL) {
-        if (passphrase === undefined) throw new PassphraseMissingError();
-        const seal = BackupSeal.decode(second.payload);
+      if (second?.kind !== RecordKind.SEAL) return;
+      if (passphrases.length === 0) throw new PassphraseMissingError();
+      const seal = BackupSeal.decode(second.payload);
+      for (const passphrase of passphrases) {
         this.#encryptor = Encryptor.forReading(passphrase, seal);
-        if (alternative && !this.#decrypts())
-          this.#encryptor = Encryptor.forReading(alternative, seal);
+        if (passphrase === passphrases.at(-1) || this.#decrypts()) break;
       }
     } catch (error) {
       closeSync(this.#fd);

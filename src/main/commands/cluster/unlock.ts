@@ -22,7 +22,7 @@ export class ClusterUnlockCommand extends ClientCommand {
     const { flags } = await this.parse(ClusterUnlockCommand);
     const text = process.stdin.isTTY
       ? await asked(this.terminal)
-      : secretText(await this.terminal.read());
+      : secretText('the unlock key', await this.terminal.read());
     const unlockKey = unlockKeyOf(text);
     await withCluster(flags.socket, ({ operations }) => operations.Unlock({ unlockKey }));
     this.print('The manager is unlocked and is starting.');

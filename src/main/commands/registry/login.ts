@@ -55,10 +55,6 @@ export class RegistryLoginCommand extends ClientCommand {
 
   /** Inner line breaks stay: Google's registries take a JSON file as the password. */
   async #password(): Promise<string> {
-    const password = secretText(await this.terminal.read());
-    if (password.includes('\0')) {
-      throw new CommandError('cannot read the password: it is not UTF-8 text; save it as UTF-8');
-    }
-    return password;
+    return secretText('the password', await this.terminal.read());
   }
 }

@@ -52,15 +52,16 @@ describe('service create', () => {
     const folder = await mkdtemp(join(tmpdir(), 'skein-env-'));
     const file = join(folder, 'x.env');
     try {
-      for (const encoding of ['utf8', 'utf16le'] as const) {
-        await writeFile(file, '\ufeffA=1\r\nB=é\r\n', encoding);
-        const [id = ''] = await lines('service:create', '-d', '--env-file', file, 'alpine');
-        const [service] = await json('service:inspect', id);
-        assert.partialDeepStrictEqual(service, {
-          spec: { task: { runtime: { container: { env: ['A=1', 'B=é'] } } } },
-        });
-        await run('service:rm', [id]);
-      }
+      const create = () => lines('service:create', '-d', '--env-file', file, 'alpine');
+      await writeFile(file, '\ufeffA=1\r\nB=é\r\n');
+      const [id = ''] = await create();
+      const [service] = await json('service:inspect', id);
+      assert.partialDeepStrictEqual(service, {
+        spec: { task: { runtime: { container: { env: ['A=1', 'B=é'] } } } },
+      });
+      await run('service:rm', [id]);
+      await writeFile(file, '\ufeffA=1\r\n', 'utf16le');
+      await assert.rejects(create(), /x\.env.*save the file as UTF-8/);
     } finally {
       await rm(folder, { recursive: true });
     }

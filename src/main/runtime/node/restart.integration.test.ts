@@ -142,7 +142,7 @@ longTest(
       ['flagged', ACTIVE, { requestedAvailability: DRAIN }, DRAIN],
     ] as const;
     for (const [name, availability, options, expected] of cases) {
-      using file = new BackupFile(backup, undefined);
+      using file = new BackupFile(backup);
       await restore({ file, stateDir: cluster.stateDir(name), availability, env: realEnv });
       await (
         await cluster.start(name, undefined, 0, options)

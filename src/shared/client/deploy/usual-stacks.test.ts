@@ -75,10 +75,10 @@ const indented = (text: string, by: string): string =>
 /** Each way to save a text, and whether it still says the same. */
 const SAVED: readonly (readonly [string, 'same' | 'told', (text: string) => string | Buffer])[] = [
   ['by Windows', 'same', (text) => `\ufeff${onWindows(text)}`],
-  ['by Notepad, as Unicode', 'same', (text) => inUtf16(onWindows(text))],
-  ['the other way round', 'same', (text) => inUtf16(text).swap16()],
-  ['by an old Macintosh', 'same', (text) => text.replaceAll('\n', '\r')],
-  ['by DOS', 'same', (text) => `${onWindows(text)}\u001a`],
+  ['by Notepad, as Unicode', 'told', (text) => inUtf16(onWindows(text))],
+  ['the other way round', 'told', (text) => inUtf16(text).swap16()],
+  ['by an old Macintosh', 'told', (text) => text.replaceAll('\n', '\r')],
+  ['by DOS', 'told', (text) => `${onWindows(text)}\u001a`],
   ['without an end', 'same', (text) => text.trimEnd()],
   ['with tabs', 'told', (text) => indented(text, '\t')],
   ['from a web page', 'told', (text) => indented(text, '\u00a0')],

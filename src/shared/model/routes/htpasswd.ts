@@ -1,4 +1,5 @@
 /** The password file of a route. Messages never quote it, because a line may be a password. */
+import { NOT_UTF8, textIfUtf8 } from '../../kit/text-encoding.ts';
 import type { SecretSpec } from '../../wire/gen/specs.ts';
 
 const LIMITS = { bytes: 64 << 10, cost: 14 } as const;
@@ -19,9 +20,8 @@ function hashProblem(hash: string): string | undefined {
 /** Each user as `USER:HASH`, or what is wrong with the file. */
 export function parseHtpasswd(data: Uint8Array): readonly string[] | string {
   if (data.length > LIMITS.bytes) return `it is larger than ${LIMITS.bytes >> 10} KiB`;
-  const text = new TextDecoder().decode(data);
-  if (text.includes('\0') || text.includes('\uFFFD'))
-    return 'it is not UTF-8 text; save it as UTF-8';
+  const text = textIfUtf8(data);
+  if (text === undefined) return NOT_UTF8;
   const users = new Map<string, string>();
   for (const [at, written] of text.split(/\r\n?|\n/).entries()) {
     const line = written.trim();

@@ -210,15 +210,10 @@ test('slips are refused with what to write instead, where they stand', (t) => {
 test('however a file was saved, it says the same; another encoding is refused', () => {
   const text = service('hostname: "Jürgen"\n    command: |\n      one\n        two');
   const desired = read(text);
-  const utf16 = Buffer.from(`\ufeff${text}`, 'utf16le');
-  for (const bytes of [
-    Buffer.from(`\ufeff${text}`),
-    Buffer.from(text.replaceAll('\n', '\r\n')),
-    utf16,
-    Buffer.from(utf16).swap16(),
-  ]) {
+  for (const bytes of [Buffer.from(`\ufeff${text}`), Buffer.from(text.replaceAll('\n', '\r\n'))]) {
     const source = { path: `${FOLDER}/1.yaml`, bytes };
     assert.deepEqual(readComposeFiles([source], around, { name: 'shop', profiles: [] }), desired);
   }
   assert.match(problemsOf(Buffer.from(text, 'latin1')), /^4:17: .*save the file as UTF-8/);
+  assert.match(problemsOf(Buffer.from(text, 'utf16le')), /^1:2: .*save the file as UTF-8/);
 });

@@ -8,7 +8,6 @@ import { treeOf } from '../source/yaml.ts';
 import { SERVICE_KEYS } from './keys.ts';
 import type { Source } from './project/project.ts';
 import { entriesOf, wordOf } from './trees.ts';
-import { looseTextOf } from '../../kit/text-encoding.ts';
 
 /** Top-level keys that only one kind has. */
 const CLUSTER_ONLY = ['manager', 'workers'];
@@ -21,7 +20,7 @@ const isOfCluster = (key: string): boolean => Object.hasOwn(SERVICE.parts, key);
 
 /** Undefined for a file that fits both kinds and is not called `cluster.yaml`. */
 export function fileKind({ path, bytes }: Source): FileKind | undefined {
-  const { tree } = treeOf(looseTextOf(bytes), path);
+  const { tree } = treeOf(new TextDecoder().decode(bytes), path);
   const top = entriesOf(tree);
   const services = [...entriesOf(top.get('services')?.value).values()].map(({ value }) => value);
   const volumes = top.get('volumes')?.value;
@@ -34,7 +33,7 @@ export function fileKind({ path, bytes }: Source): FileKind | undefined {
 
 /** Whether it is a cluster file for `cluster apply`. */
 export const namesServers = ({ path, bytes }: Source): boolean =>
-  entriesOf(treeOf(looseTextOf(bytes), path).tree).has('servers');
+  entriesOf(treeOf(new TextDecoder().decode(bytes), path).tree).has('servers');
 
 /** A cluster file lists volumes only to set their `mode`, which Compose has under `x-skein`. */
 const setsModes = (volumes: Tree): boolean =>

@@ -5,21 +5,19 @@ import { textOf } from './encoding.ts';
 
 const TEXT = 'name: Jürgen\r\nenv: "日本 🪿"\n';
 
-test('a file is read in every encoding that YAML has, with and without a byte-order mark', () => {
-  const little = Buffer.from(TEXT, 'utf16le');
-  const big = Buffer.from(little).swap16();
-  for (const [name, bytes] of Object.entries({
-    'UTF-8': Buffer.from(TEXT),
-    'UTF-8 with a mark': Buffer.concat([Buffer.from([0xef, 0xbb, 0xbf]), Buffer.from(TEXT)]),
-    'UTF-16': little,
-    'UTF-16 with a mark': Buffer.concat([Buffer.from([0xff, 0xfe]), little]),
-    'UTF-16, the big end first': big,
-    'the same with a mark': Buffer.concat([Buffer.from([0xfe, 0xff]), big]),
-  })) {
-    assert.equal(textOf(bytes, 'x.yaml'), TEXT, name);
-  }
+test('UTF-8 is read with and without a byte order mark', () => {
+  assert.equal(textOf(Buffer.from(TEXT), 'x.yaml'), TEXT);
+  assert.equal(textOf(Buffer.from(`\uFEFF${TEXT}`), 'x.yaml'), TEXT);
   assert.equal(textOf(Buffer.from(''), 'x.yaml'), '');
-  assert.equal(textOf(Buffer.from('a: 1\rb: 2\r'), 'x.yaml'), 'a: 1\nb: 2\n');
+});
+
+test('UTF-16 is refused, also where it is valid UTF-8', () => {
+  for (const text of [`\uFEFF${TEXT}`, TEXT, 'name: shop\n']) {
+    const little = Buffer.from(text, 'utf16le');
+    for (const bytes of [little, Buffer.from(little).swap16()]) {
+      assert.throws(() => textOf(bytes, 'x.yaml'), /x\.yaml:1:[12]: .*save the file as UTF-8/);
+    }
+  }
 });
 
 test('another encoding is refused, at the first letter that is lost', () => {

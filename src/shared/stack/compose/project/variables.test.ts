@@ -81,8 +81,6 @@ test('files of variables mean the same however an editor has saved them', () => 
     Buffer.from(clean.replaceAll('\n', '\r\n')),
     Buffer.from(clean.trimEnd()),
     Buffer.from(clean.replace('C=3', '\tC\t=\t3\t')),
-    Buffer.from(`\ufeff${clean}`, 'utf16le'),
-    Buffer.from(`\ufeff${clean}`, 'utf16le').swap16(),
   ]) {
     const around = { environment: { SET: 'x' }, readFile: () => bytes };
     const { env, user } = containerOf(
@@ -90,6 +88,8 @@ test('files of variables mean the same however an editor has saved them', () => 
     );
     assert.deepEqual([env, user], [['A=1', 'B=two\nlines', 'C=3', 'SET=x'], '13']);
   }
+  const around = { environment: {}, readFile: () => Buffer.from(clean, 'utf16le') };
+  assert.throws(() => readCompose([service('env_file: a.env')], around), /\.env:1:2: .*as UTF-8/);
 });
 
 test('a variable that is required or malformed is an error under every key', () => {
