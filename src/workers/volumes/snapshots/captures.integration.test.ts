@@ -9,18 +9,14 @@ import { until } from '../../../../test/support/until.ts';
 import { settle, WAIT_MS } from '../../../../test/support/volume-nodes.ts';
 import { usageOf } from '../../../shared/host/pool/btrfs.ts';
 import { TARGET_ID_FILE } from '../../../shared/model/backups/backups.ts';
-import {
-  BackupRepository,
-  NodeBackupRequest,
-  NodeBackupResponse,
-  RestoreOrder,
-} from '../../../shared/wire/gen/backups.ts';
-import { answer, restore } from '../backup/index.ts';
+import { BackupRepository, RestoreOrder } from '../../../shared/wire/gen/backups.ts';
+import { restore } from '../backup/index.ts';
 import { Captures } from '../capture/captures.ts';
 import { Leftovers } from '../leftovers.ts';
 import { Pauses } from '../capture/pause.ts';
 import { markNow } from '../survey.ts';
 import { FakeEngine, whyNoDisk } from '../testing/fake-engine.ts';
+import { leadBackup } from '../testing/lead-backup.ts';
 import { describeTree, shell, whyNoCopies } from '../testing/trees.ts';
 import type { Capture, CaptureRequest, VolumeTools } from '../tools.ts';
 import { baseName, snapshotsBeside } from './bases.ts';
@@ -141,12 +137,8 @@ describe(
           log: () => undefined,
         };
         const backUp = async (): Promise<string> => {
-          const volumes = [{ ...refOf('data'), repository, keep: { last: 1 } }];
-          const request = NodeBackupRequest.encode(NodeBackupRequest.create({ volumes }));
-          const [result] = NodeBackupResponse.decode(
-            await answer(tools, 'Backup', request, t.signal),
-          ).results;
-          assert.equal(result?.error, '');
+          const result = await leadBackup(tools, { ...refOf('data'), repository }, t.signal);
+          assert.equal(result.error, '');
           return result.id;
         };
         shell(
