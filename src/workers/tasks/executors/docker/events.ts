@@ -125,8 +125,8 @@ export class EngineEvents {
 
   #read(stream: Readable): void {
     let rest = '';
-    stream.on('data', (chunk: Buffer) => {
-      const lines = (rest + chunk.toString()).split('\n');
+    stream.setEncoding('utf8').on('data', (chunk: string) => {
+      const lines = (rest + chunk).split('\n');
       rest = lines.pop() ?? '';
       for (const event of lines.map(eventOf)) this.#take(event);
     });
