@@ -1,6 +1,7 @@
 /** One outgoing HTTP or HTTPS request on its own connection, with limits on time and size. */
 import http from 'node:http';
 import https from 'node:https';
+import { abortable } from '../kit/abortable.ts';
 
 export type HttpRequest = {
   readonly method: 'GET' | 'HEAD' | 'POST' | 'PUT' | 'PATCH' | 'DELETE';
@@ -78,8 +79,6 @@ export async function httpRequest(
     () => reject(new HttpTimeoutError(`no response within ${timeoutMs / 1000} s`)),
     timeoutMs,
   );
-  const abort = (): void => reject(signal.reason);
-  signal.addEventListener('abort', abort);
   let request: http.ClientRequest | undefined;
   try {
     request = client
@@ -89,10 +88,9 @@ export async function httpRequest(
       .end(body);
     if (idleMs !== undefined)
       request.on('timeout', () => reject(new HttpTimeoutError(`no data for ${idleMs / 1000} s`)));
-    return await promise;
+    return await abortable(promise, signal);
   } finally {
     clearTimeout(timer);
-    signal.removeEventListener('abort', abort);
     request?.destroy();
     agent.destroy();
   }

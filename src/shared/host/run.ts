@@ -2,6 +2,7 @@
 import { spawn, spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import type { Readable } from 'node:stream';
+import { linesOf } from './lines.ts';
 import { whyOf } from '../kit/why.ts';
 import { withOomScore } from './oom-score.ts';
 
@@ -173,13 +174,7 @@ function reportWritten(pid: number | undefined, onWritten: (bytes: number) => vo
 }
 
 async function readLines(output: Readable, onLine: (line: string) => void): Promise<void> {
-  let rest = '';
-  for await (const chunk of output.setEncoding('utf8')) {
-    const lines = (rest + String(chunk)).split('\n');
-    rest = lines.pop() ?? '';
-    for (const line of lines) onLine(line);
-  }
-  if (rest !== '') onLine(rest);
+  for await (const line of linesOf(output)) onLine(line);
 }
 
 /**

@@ -1,4 +1,4 @@
-/** Combinators for async iterables. The caller ends their sources with an abort signal. */
+/** Timeouts for promises, and combinators for async iterables. The caller ends their sources with an abort signal. */
 
 export class SilenceError extends Error {
   override readonly name = 'SilenceError';
@@ -9,6 +9,17 @@ export async function within<T>(ms: number, promise: Promise<T>): Promise<T> {
   const late = Promise.withResolvers<never>();
   // A process that was busy itself first reads what has arrived meanwhile.
   const timer = setTimeout(() => setImmediate(() => late.reject(new SilenceError())), ms);
+  try {
+    return await Promise.race([promise, late.promise]);
+  } finally {
+    clearTimeout(timer);
+  }
+}
+
+/** The promise's value, or undefined after `ms`. The work behind it continues. */
+export async function atMost<T>(ms: number, promise: Promise<T>): Promise<T | undefined> {
+  const late = Promise.withResolvers<undefined>();
+  const timer = setTimeout(() => late.resolve(undefined), ms);
   try {
     return await Promise.race([promise, late.promise]);
   } finally {

@@ -3,6 +3,7 @@
  * move to another thread, gets a new lane and the next generation number.
  */
 import assert from 'node:assert/strict';
+import { atMost } from '../../../shared/kit/async-streams.ts';
 import type { LogMessage } from '../../../shared/lanes/common.ts';
 import { backoffMs } from '../../../shared/kit/backoff.ts';
 import { LaneError } from '../../../shared/lanes/lane-error.ts';
@@ -135,7 +136,7 @@ export class ThreadSupervisor<Out, In> {
         { thread: this.#name(), reason: ending.reason, error: ending.cause, retryMs },
         'thread crashed; restarting it',
       );
-      await this.#backOff(retryMs);
+      await atMost(retryMs, this.#stopping.promise);
       if (this.#isStopping) return;
       this.#crashes += 1;
     }
@@ -206,13 +207,6 @@ export class ThreadSupervisor<Out, In> {
     } finally {
       lane.drop();
     }
-  }
-
-  async #backOff(delayMs: number): Promise<void> {
-    const passed = Promise.withResolvers<void>();
-    const timer = setTimeout(passed.resolve, delayMs);
-    await Promise.race([passed.promise, this.#stopping.promise]);
-    clearTimeout(timer);
   }
 
   #name(generation = this.#generation): string {

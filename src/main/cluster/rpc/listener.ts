@@ -10,6 +10,7 @@ import { chmod } from 'node:fs/promises';
 import net from 'node:net';
 import tls from 'node:tls';
 import type { ServerOptions } from '@grpc/grpc-js';
+import { atMost } from '../../../shared/kit/async-streams.ts';
 import { parseCertificates } from '../../base/x509/chains.ts';
 import { prepareSocketPath } from '../../base/kit/socket-path.ts';
 import type { Log } from '../../log.ts';
@@ -356,23 +357,15 @@ class TlsListener {
     this.local.close();
     this.#handshakes.clear();
     for (const socket of this.#handshaking.values()) socket.destroy();
-    await within(this.#calls.idle(), graceMs);
+    await atMost(graceMs, this.#calls.idle());
     this.#calls.endAll();
     // Let the last responses flush, then disconnect clients that have not closed.
-    await within(closed, Math.min(graceMs, LISTENER_LIMITS.flushMs));
+    await atMost(Math.min(graceMs, LISTENER_LIMITS.flushMs), closed);
     for (const socket of this.#served) socket.destroy();
     for (const socket of this.#handshaking.values()) socket.destroy();
     for (const { server } of backends) server.forceShutdown();
     await closed;
   }
-}
-
-/** Resolves with `event` or after `timeoutMs`. */
-async function within(event: Promise<void>, timeoutMs: number): Promise<void> {
-  const passed = Promise.withResolvers<void>();
-  const timer = setTimeout(passed.resolve, timeoutMs);
-  await Promise.race([event, passed.promise]);
-  clearTimeout(timer);
 }
 
 function facade(listener: TlsListener, address: string, stop: Listener['stop']): Listener {

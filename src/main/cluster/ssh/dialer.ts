@@ -1,6 +1,7 @@
 /** Connects to a control socket on another host, through `ssh HOST skein dial-stdio`. */
 import { hostname } from 'node:os';
 import type { TLSSocket } from 'node:tls';
+import { addAbortListener } from 'node:events';
 import { shellQuote } from '../../../shared/kit/shell-quote.ts';
 import { Code, RpcError, DialError } from '../../../shared/rpc/errors.ts';
 import { authorHeaders } from '../rpc/author.ts';
@@ -101,7 +102,7 @@ async function connectTo(
     isBatch,
     connectSeconds,
   });
-  signal.addEventListener('abort', session.close, { once: true });
+  using _ = addAbortListener(signal, session.close);
   try {
     const login = await untilMarker(address, session);
     const socket = await dial({ to: 'socket', path: address.text, over: session.stream }, signal);
@@ -116,8 +117,6 @@ async function connectTo(
   } catch (error) {
     session.close();
     throw error;
-  } finally {
-    signal.removeEventListener('abort', session.close);
   }
 }
 

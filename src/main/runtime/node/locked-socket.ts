@@ -1,4 +1,5 @@
 /** The control socket of a manager that is locked: it takes the unlock key, and refuses all else in words. */
+import { abortable } from '../../../shared/kit/abortable.ts';
 import { certificateRequest, newKey } from '../../base/x509/certificates.ts';
 import { type KeyFiles, LockedError } from '../../cluster/ca/key-files.ts';
 import { RootCa } from '../../cluster/ca/root.ts';
@@ -58,14 +59,11 @@ export async function untilUnlocked(options: LockedOptions): Promise<void> {
     log,
   });
   options.onListening?.({ call: listener.call, storeIndex: refuse });
-  const onAbort = (): void => opened.reject(signal.reason);
-  signal.addEventListener('abort', onAbort, { once: true });
   log.warn({ socket: path }, LOCKED);
   try {
-    await opened.promise;
+    await abortable(opened.promise, signal);
     log.info({}, 'this manager was unlocked');
   } finally {
-    signal.removeEventListener('abort', onAbort);
     await listener.stop(ANSWER_MS);
   }
 }

@@ -1,4 +1,5 @@
 /** Answers `GetMetrics`. Only the figures of volumes' captures need a leader. */
+import { atMost } from '../../../shared/kit/async-streams.ts';
 import { isEngineNode } from '../../../shared/model/nodes/engines.ts';
 import { Code, RpcError } from '../../../shared/rpc/errors.ts';
 import { found } from '../../../shared/rpc/refusals.ts';
@@ -136,15 +137,11 @@ export class Collector implements Disposable {
 
   /** Undefined if they are not known in time. The other series are then still sent. */
   async #inTime<T>(what: string, answer: Promise<T>): Promise<T | undefined> {
-    const late = Promise.withResolvers<undefined>();
-    const timer = setTimeout(() => late.resolve(undefined), PROBLEMS_WAIT_MS);
     try {
-      return await Promise.race([answer, late.promise]);
+      return await atMost(PROBLEMS_WAIT_MS, answer);
     } catch (error) {
       this.#sources.log.warn({ error }, `cannot list ${what} for metrics`);
       return undefined;
-    } finally {
-      clearTimeout(timer);
     }
   }
 

@@ -1,5 +1,6 @@
 /** One pull of an image by the engine. */
 import type Docker from 'dockerode';
+import { linesOf } from '../lines.ts';
 import { call } from './calls.ts';
 
 export type PullRequest = {
@@ -51,18 +52,6 @@ export async function followProgress(
       onProgress?.(report);
     }
   });
-}
-
-/** The last line may lack its line end. */
-async function* linesOf(stream: NodeJS.ReadableStream): AsyncGenerator<string, void> {
-  stream.setEncoding('utf8');
-  let rest = '';
-  for await (const chunk of stream) {
-    const lines = (rest + String(chunk)).split('\n');
-    rest = lines.pop() ?? '';
-    yield* lines;
-  }
-  yield rest;
 }
 
 function pullLine(line: string): PullLine {

@@ -1,6 +1,7 @@
 /** Gets an image of the cluster's store onto the engine, under the tag from which containers are created. */
 import { Readable } from 'node:stream';
 import type Docker from 'dockerode';
+import { abortable } from '../../kit/abortable.ts';
 import { whyOf } from '../../kit/why.ts';
 import {
   engineTagOf,
@@ -36,14 +37,10 @@ export class StoredImages {
       const abort = new AbortController();
       return { done: this.#fetch(image, abort.signal), abort, waiting: 0 };
     });
-    const cancelled = Promise.withResolvers<never>();
-    const cancel = (): void => cancelled.reject(signal.reason);
-    signal.addEventListener('abort', cancel);
     fetch.waiting += 1;
     try {
-      await Promise.race([fetch.done, cancelled.promise]);
+      await abortable(fetch.done, signal);
     } finally {
-      signal.removeEventListener('abort', cancel);
       if ((fetch.waiting -= 1) === 0) {
         this.#fetches.delete(tag);
         fetch.abort.abort();

@@ -2,6 +2,7 @@
  * Connections on which the task has not responded yet. On a busy host, stopping the task could abort them before it
  * has accepted them, so the stop waits for them (MSH4).
  */
+import { atMost } from '../../kit/async-streams.ts';
 export class PendingConnections {
   readonly #byTask = new Map<string, Set<Promise<void>>>();
 
@@ -20,9 +21,6 @@ export class PendingConnections {
   async over(taskIds: readonly string[], withinMs: number): Promise<void> {
     const all = taskIds.flatMap((id) => [...(this.#byTask.get(id) ?? [])]);
     if (all.length === 0 || withinMs === 0) return;
-    const { promise: late, resolve } = Promise.withResolvers<void>();
-    const timer = setTimeout(resolve, withinMs);
-    await Promise.race([Promise.all(all), late]);
-    clearTimeout(timer);
+    await atMost(withinMs, Promise.all(all));
   }
 }

@@ -1,4 +1,5 @@
 /** `POST /api/SERVICE/METHOD`: the manager's calls as JSON. */
+import { atMost } from '../../../shared/kit/async-streams.ts';
 import type { Method } from '../../../shared/rpc/service.ts';
 import { SERVICES } from '../../../shared/wire/gen/services.ts';
 import { ApiError } from '../docker/errors.ts';
@@ -58,9 +59,7 @@ async function handle({ params, body, calls, signal }: ConsoleRequest): Promise<
     return json(response === undefined ? {} : render(response));
   }
   const first = responses.next();
-  const waited = Promise.withResolvers<void>();
-  const timer = setTimeout(waited.resolve, FIRST_MESSAGE_MS);
-  await Promise.race([first, waited.promise]).finally(() => clearTimeout(timer));
+  await atMost(FIRST_MESSAGE_MS, first);
   return stream('application/x-ndjson', lines(first, responses, render));
 }
 

@@ -1,4 +1,5 @@
 /** Samples the host and its running tasks every 10 seconds, and keeps their history. */
+import { atMost } from '../../../shared/kit/async-streams.ts';
 import { whyOf } from '../../../shared/kit/why.ts';
 import type { RecordedTask, TaskPlace } from '../../../shared/lanes/telemetry.ts';
 import { HOST_SERIES, USAGE } from '../../../shared/model/monitoring/usage.ts';
@@ -135,11 +136,8 @@ export class Sampler {
 
   async #round(endMs: number): Promise<void> {
     const requests = this.requests.take();
-    const late = Promise.withResolvers<void>();
-    const timer = setTimeout(late.resolve, ROUND_MS);
     const reads = this.#all().map(([id, sampled]) => this.#read(id, sampled));
-    await Promise.race([Promise.all(reads), late.promise]);
-    clearTimeout(timer);
+    await atMost(ROUND_MS, Promise.all(reads));
     const wholes = new Map<string, CpuAndMemory>();
     const services = new Map<string, CpuAndMemory>();
     for (const [id, { rate }] of this.#all()) {

@@ -1,4 +1,5 @@
 /** Pauses the containers that write to some volumes, and makes sure that they run again. */
+import { abortable } from '../../../shared/kit/abortable.ts';
 import { closeGate } from '../../../shared/host/docker/pause-gate.ts';
 import type { VolumeEngine } from '../engine.ts';
 import type { Leftovers } from '../leftovers.ts';
@@ -106,7 +107,7 @@ export class Pauses {
       return work(signal);
     });
     // The containers do not wait for a program that is slow to stop.
-    await Promise.race([Promise.allSettled([working]), aborted(signal)]);
+    await Promise.allSettled([abortable(working, signal)]);
     const wasAborted = signal.aborted;
     await Promise.allSettled(pausing);
     const unpaused = await Promise.allSettled(ids.map((id) => this.#unpause(id)));
@@ -131,9 +132,3 @@ export class Pauses {
     return wasPaused;
   }
 }
-
-const aborted = (signal: AbortSignal): Promise<unknown> =>
-  new Promise((resolve) => {
-    if (signal.aborted) resolve(undefined);
-    else signal.addEventListener('abort', resolve, { once: true });
-  });
