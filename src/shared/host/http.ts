@@ -1,6 +1,7 @@
 /** One outgoing HTTP or HTTPS request on its own connection, with limits on time and size. */
 import http from 'node:http';
 import https from 'node:https';
+import { bytesOf } from './streams.ts';
 import { abortable } from '../kit/abortable.ts';
 
 export type HttpRequest = {
@@ -51,14 +52,9 @@ export async function readResponse(
 ): Promise<HttpResponse> {
   const { statusCode: status = 0, headers } = response;
   if (bytesMax === 'unread') return { status, headers, body: Buffer.alloc(0) };
-  const chunks: Buffer[] = [];
-  let bytes = 0;
-  for await (const chunk of response as AsyncIterable<Buffer>) {
-    bytes += chunk.length;
-    if (bytes > bytesMax) throw new Error(message ?? tooLarge(bytesMax));
-    chunks.push(chunk);
-  }
-  return { status, headers, body: Buffer.concat(chunks) };
+  const body = await bytesOf(response, bytesMax);
+  if (body.length > bytesMax) throw new Error(message ?? tooLarge(bytesMax));
+  return { status, headers, body };
 }
 
 /**

@@ -2,7 +2,7 @@
 import { spawn, spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import type { Readable } from 'node:stream';
-import { linesOf } from './lines.ts';
+import { linesOf } from './streams.ts';
 import { whyOf } from '../kit/why.ts';
 import { withOomScore } from './oom-score.ts';
 

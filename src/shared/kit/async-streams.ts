@@ -4,11 +4,15 @@ export class SilenceError extends Error {
   override readonly name = 'SilenceError';
 }
 
-/** The promise's value. @throws SilenceError when it takes longer than `ms` */
-export async function within<T>(ms: number, promise: Promise<T>): Promise<T> {
+/** The promise's value. @throws `lateError()` when it takes longer than `ms` */
+export async function within<T>(
+  ms: number,
+  promise: Promise<T>,
+  lateError: () => Error = () => new SilenceError(),
+): Promise<T> {
   const late = Promise.withResolvers<never>();
   // A process that was busy itself first reads what has arrived meanwhile.
-  const timer = setTimeout(() => setImmediate(() => late.reject(new SilenceError())), ms);
+  const timer = setTimeout(() => setImmediate(() => late.reject(lateError())), ms);
   try {
     return await Promise.race([promise, late.promise]);
   } finally {

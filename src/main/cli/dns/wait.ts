@@ -1,4 +1,5 @@
 /** What commands wait for at the DNS provider. */
+import { poll } from '../../../shared/client/poll.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import { Code, RpcError, unless } from '../../../shared/rpc/errors.ts';
 import { type DnsHost, WithdrawDnsNodeResponse } from '../../../shared/wire/gen/dns.ts';
@@ -6,27 +7,11 @@ import { CommandError } from '../command-error.ts';
 import { singleLine } from '../terminal/terminal-text.ts';
 import type { Terminal } from '../terminal/terminal.ts';
 
-const POLL_MS = 250;
 const SETTLE_MS = 45_000;
 /** A forced removal may be urgent. */
 const REMOVAL_MS = 10_000;
 
 type Client = Pick<Cluster, 'dns' | 'clock'>;
-
-/** The first result that is final, or the last one within the limit. */
-async function poll<T>(
-  { clock }: Client,
-  limitMs: number,
-  read: () => Promise<T>,
-  isFinal: (result: T) => boolean,
-): Promise<T> {
-  const endMs = clock.nowMs() + limitMs;
-  for (;;) {
-    const result = await read();
-    if (isFinal(result) || clock.nowMs() >= endMs) return result;
-    await clock.sleep(POLL_MS);
-  }
-}
 
 const causeOf = ({ status, error }: DnsHost): string =>
   singleLine(error) ||

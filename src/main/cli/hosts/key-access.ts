@@ -1,4 +1,5 @@
 /** What commands that add and remove managers do for the SSH keys of tokens (TOK25, TOK27). */
+import { poll } from '../../../shared/client/poll.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import { nodeName } from '../../../shared/client/diagnosis/diagnosis.ts';
 import { hasClientCode } from '../../../shared/client/errors.ts';
@@ -16,7 +17,6 @@ import { STATE_DIR } from '../setup/facts.ts';
 const REPORT_WAIT_MS = 20_000;
 /** A manager that has just been set up has yet to report. One that was set up by hand never does. */
 const FIRST_REPORT_WAIT_MS = 3000;
-const POLL_MS = 250;
 
 type Clients = {
   readonly tokens: Pick<Cluster['tokens'], 'ListSshManagers'>;
@@ -66,15 +66,11 @@ async function afterReports(
   cluster: Clients,
   isAwaited: (manager: SshManager) => boolean,
 ): Promise<ListSshManagersResponse | undefined> {
-  const endMs = cluster.clock.nowMs() + REPORT_WAIT_MS;
-  for (;;) {
-    const list = await sshManagers(cluster);
-    const isDone = list?.managers
+  const isDone = (list: ListSshManagersResponse | undefined): boolean =>
+    list?.managers
       .filter((manager) => isAwaited(manager) && !manager.isDown)
-      .every((manager) => list.tokens.every((token) => hasReported(manager, token)));
-    if (isDone !== false || cluster.clock.nowMs() > endMs) return list;
-    await cluster.clock.sleep(POLL_MS);
-  }
+      .every((manager) => list.tokens.every((token) => hasReported(manager, token))) ?? true;
+  return await poll(cluster, REPORT_WAIT_MS, () => sshManagers(cluster), isDone);
 }
 
 /** The managers that do not accept a new token's key. Undefined if that is not known. */

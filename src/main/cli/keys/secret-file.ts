@@ -1,5 +1,6 @@
 /** The one reader of files with passphrases, keys, tokens and credentials. */
 import { createReadStream } from 'node:fs';
+import { bytesOf } from '../../../shared/host/streams.ts';
 import { utf8Text } from '../../../shared/kit/text-encoding.ts';
 import { whyOf } from '../../../shared/kit/why.ts';
 import { CommandError, reading } from '../command-error.ts';
@@ -11,19 +12,13 @@ export async function secretBytes(
   path: string,
   maxBytes = Infinity,
 ): Promise<Buffer> {
-  const chunks: Buffer[] = [];
   try {
-    let bytes = 0;
-    const stream: AsyncIterable<Buffer> = path === '-' ? process.stdin : createReadStream(path);
-    for await (const chunk of stream) {
-      bytes += chunk.length;
-      if (bytes > maxBytes) throw new Error(`it is larger than ${maxBytes} bytes`);
-      chunks.push(chunk);
-    }
+    const bytes = await bytesOf(path === '-' ? process.stdin : createReadStream(path), maxBytes);
+    if (bytes.length > maxBytes) throw new Error(`it is larger than ${maxBytes} bytes`);
+    return bytes;
   } catch (error) {
     throw new CommandError(`cannot read --${flag} ${path}: ${whyOf(error)}`);
   }
-  return Buffer.concat(chunks);
 }
 
 /**

@@ -3,6 +3,7 @@
  * module has to escape text for the terminal. Standard output in a pipe or file is written unchanged.
  */
 import { createInterface } from 'node:readline/promises';
+import { bytesOf } from '../../../shared/host/streams.ts';
 import { harmless } from './terminal-text.ts';
 
 export type Terminal = {
@@ -27,18 +28,6 @@ export type Terminal = {
   /** Text from standard input, to its end, or until there are more than `maxBytes`. */
   readonly read: (maxBytes?: number) => Promise<Buffer>;
 };
-
-async function readAll(maxBytes = Infinity): Promise<Buffer> {
-  const chunks: Buffer[] = [];
-  let total = 0;
-  for await (const chunk of process.stdin) {
-    const bytes = Buffer.from(chunk);
-    chunks.push(bytes);
-    total += bytes.length;
-    if (total > maxBytes) break;
-  }
-  return Buffer.concat(chunks);
-}
 
 async function pour(to: 'out' | 'err', line: Buffer): Promise<void> {
   const stream = to === 'out' ? process.stdout : process.stderr;
@@ -86,7 +75,7 @@ export function processTerminal(): Terminal {
     get progressColumns() {
       return widthOf(process.stderr);
     },
-    read: readAll,
+    read: (maxBytes) => bytesOf(process.stdin, maxBytes),
   };
 }
 

@@ -1,4 +1,5 @@
 /** The processes of a cluster on this machine: started on their own, ended in order. */
+import { addAbortListener } from 'node:events';
 import { spawn } from 'node:child_process';
 import { closeSync, existsSync, openSync, renameSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
@@ -103,20 +104,14 @@ async function end(
   record: ProcessRecord,
   { first, timeoutMs, hurry }: { first: NodeJS.Signals; timeoutMs: number; hurry: AbortSignal },
 ): Promise<boolean> {
-  const onHurry = (): void => signalTo(record, 'SIGKILL');
-  hurry.addEventListener('abort', onHurry);
-  if (hurry.aborted) onHurry();
-  try {
-    for (const [signal, waitLimitMs] of [
-      [first, timeoutMs],
-      ['SIGTERM', STOP_TIMEOUT_MS],
-      ['SIGKILL', KILL_TIMEOUT_MS],
-    ] as const) {
-      signalTo(record, signal);
-      if (await ends(record, waitLimitMs)) return signal === first;
-    }
-  } finally {
-    hurry.removeEventListener('abort', onHurry);
+  using _ = addAbortListener(hurry, () => signalTo(record, 'SIGKILL'));
+  for (const [signal, waitLimitMs] of [
+    [first, timeoutMs],
+    ['SIGTERM', STOP_TIMEOUT_MS],
+    ['SIGKILL', KILL_TIMEOUT_MS],
+  ] as const) {
+    signalTo(record, signal);
+    if (await ends(record, waitLimitMs)) return signal === first;
   }
   throw new CommandError(
     `cannot stop ${record.name} (pid ${record.pid}): it is still running after SIGKILL`,

@@ -1,4 +1,5 @@
 /** The managers of the cluster by node, as the store, raft and the network together know them. */
+import { within } from '../../../shared/kit/async-streams.ts';
 import { allowsEngineManagers } from '../../../shared/model/nodes/engine-managers.ts';
 import {
   NodeRole,
@@ -142,10 +143,12 @@ export class Managers {
       missing: (raftId) => this.#missing(raftId),
       remove: async (raftId) => {
         const leaving = group.driver.members().find((member) => member.raftId === raftId);
-        await within(copyImages(leaving?.nodeId ?? ''), REMOVAL_MS).catch((cause: unknown) => {
-          throw new Error('waiting to copy the stored images before a manager leaves', { cause });
-        });
-        await within(group.remove(raftId), REMOVAL_MS);
+        await within(REMOVAL_MS, copyImages(leaving?.nodeId ?? ''), timedOut).catch(
+          (cause: unknown) => {
+            throw new Error('waiting to copy the stored images before a manager leaves', { cause });
+          },
+        );
+        await within(REMOVAL_MS, group.remove(raftId), timedOut);
       },
       handOver: (signal) => group.handOver(signal),
     };
@@ -166,14 +169,4 @@ export class Managers {
   }
 }
 
-/** @throws Error when it takes longer; what is under way goes on */
-async function within(work: Promise<void>, timeoutMs: number): Promise<void> {
-  const late = Promise.withResolvers<never>();
-  const error = new Error(`timed out after ${timeoutMs} ms`);
-  const timer = setTimeout(() => late.reject(error), timeoutMs);
-  try {
-    await Promise.race([work, late.promise]);
-  } finally {
-    clearTimeout(timer);
-  }
-}
+const timedOut = (): Error => new Error(`timed out after ${REMOVAL_MS} ms`);

@@ -1,4 +1,5 @@
 /** The certificates of HTTP routes. */
+import { poll } from '../poll.ts';
 import { Code, hasCode } from '../../rpc/errors.ts';
 import type {
   AddCertificateRequest,
@@ -8,8 +9,6 @@ import type {
 } from '../../wire/gen/certificates.ts';
 import type { Cluster } from '../cluster.ts';
 import { requireFeature } from '../features.ts';
-
-const POLL_MS = 250;
 
 /** If a manager does not know the call, the error says which one to upgrade. */
 async function explained<T>(cluster: Cluster, call: Promise<T>): Promise<T> {
@@ -60,11 +59,6 @@ export async function settledCertificates(
   select: (status: CertificateStatus) => boolean,
   timeoutMs: number,
 ): Promise<readonly CertificateStatus[]> {
-  const { clock } = cluster;
-  const deadlineMs = clock.nowMs() + timeoutMs;
-  for (;;) {
-    const selected = (await listCertificates(cluster)).filter(select);
-    if (!selected.some(({ pending }) => pending) || clock.nowMs() >= deadlineMs) return selected;
-    await clock.sleep(POLL_MS);
-  }
+  const read = async () => (await listCertificates(cluster)).filter(select);
+  return await poll(cluster, timeoutMs, read, (all) => !all.some(({ pending }) => pending));
 }

@@ -1,5 +1,6 @@
 /** Occasional calls to a Docker Engine. The first one loads dockerode. */
 import { Agent } from 'node:http';
+import { within } from '../../kit/async-streams.ts';
 import { abortable } from '../../kit/abortable.ts';
 import { EngineError, engineError } from './calls.ts';
 import type { EngineClient } from './client.ts';
@@ -24,19 +25,15 @@ export async function askEngine<T>(
   signal?.throwIfAborted();
   // New connections each time: an engine that shuts down closes its listener first.
   const connection = { socketPath, agent: new Agent() };
-  const late = Promise.withResolvers<never>();
-  const timer = setTimeout(() => {
-    const message = `Docker Engine did not respond within ${timeoutMs / 1000} s`;
-    late.reject(Object.assign(new Error(message), { code: 'ETIMEDOUT' }));
-  }, timeoutMs);
+  const message = `Docker Engine did not respond within ${timeoutMs / 1000} s`;
+  const timedOut = (): Error => Object.assign(new Error(message), { code: 'ETIMEDOUT' });
   try {
-    return await abortable(Promise.race([ask(engineClient(connection)), late.promise]), signal);
+    return await within(timeoutMs, abortable(ask(engineClient(connection)), signal), timedOut);
   } catch (error) {
     const response = engineError(error);
     if (!(response instanceof EngineError)) throw error;
     throw new EngineError(describe(response), response.statusCode);
   } finally {
-    clearTimeout(timer);
     // Not every call of dockerode takes a signal.
     connection.agent.destroy();
   }

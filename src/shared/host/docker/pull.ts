@@ -1,6 +1,6 @@
 /** One pull of an image by the engine. */
 import type Docker from 'dockerode';
-import { linesOf } from '../lines.ts';
+import { linesOf } from '../streams.ts';
 import { call } from './calls.ts';
 
 export type PullRequest = {

@@ -3,6 +3,7 @@
  * has accepted them, so the stop waits for them (MSH4).
  */
 import { atMost } from '../../kit/async-streams.ts';
+
 export class PendingConnections {
   readonly #byTask = new Map<string, Set<Promise<void>>>();
 

@@ -1,4 +1,5 @@
 /** Fails a command whose new `auth` or `allow` has not reached an entry node that may still serve the old routes (OPT14). */
+import { poll } from '../../poll.ts';
 import { routeName } from '../../../model/routes/http-routes.ts';
 import { restrictedRoutes, routesIn } from '../../../model/routes/route-matching.ts';
 import { isProtected } from '../../../model/routes/route-options.ts';
@@ -17,7 +18,6 @@ import { unlessGone } from '../warnings/warnings.ts';
 
 /** For nodes that restart, or have not yet found a new leader. */
 const RECONNECT_MS = 15_000;
-const POLL_MS = 500;
 /** A node may have been cut off this long before it is declared down. */
 const UNNOTICED_MS = 60_000;
 
@@ -63,14 +63,11 @@ const specsAt = (services: readonly Service[], ms: number): ServiceSpec[] =>
   });
 
 async function stillAbsent(cluster: Cluster, matters: (node: Node) => boolean): Promise<Node[]> {
-  const { clock } = cluster;
-  const untilMs = clock.nowMs() + RECONNECT_MS;
-  for (;;) {
-    const absent = (await resuming(cluster, () => absentEntryNodes(cluster))).filter(matters);
-    const areDown = absent.every(({ status }) => status.state === NodeStatusState.DOWN);
-    if (areDown || clock.nowMs() >= untilMs) return absent;
-    await clock.sleep(POLL_MS);
-  }
+  const read = async (): Promise<Node[]> =>
+    (await resuming(cluster, () => absentEntryNodes(cluster))).filter(matters);
+  return await poll(cluster, RECONNECT_MS, read, (absent) =>
+    absent.every(({ status }) => status.state === NodeStatusState.DOWN),
+  );
 }
 
 /** @throws ClientError `failed`, which must not start a rollback: that would open the route on every node */

@@ -1,5 +1,6 @@
 /** `/version` and `/info`: the engine's response, or the machine's facts without one, with Skein as the swarm. */
 import os from 'node:os';
+import { within } from '../../../../shared/kit/async-streams.ts';
 import type { Cluster } from '../../../../shared/client/cluster.ts';
 import { clusterJson } from '../../../../shared/docker-api/to-docker.ts';
 import type { NodeState } from '../../../../shared/lanes/http.ts';
@@ -23,16 +24,12 @@ type Fields = Readonly<Record<string, unknown>>;
 type EnginePart = { readonly fields?: Fields; readonly problem?: string };
 
 async function enginePart(asked: Promise<unknown>, timeoutMs: number): Promise<EnginePart> {
-  const late = Promise.withResolvers<never>();
-  const timer = setTimeout(() => late.reject(engineFailure('no response in time')), timeoutMs);
   try {
-    const answer = await Promise.race([asked, late.promise]);
+    const answer = await within(timeoutMs, asked, () => engineFailure('no response in time'));
     return answer instanceof Object ? { fields: Object.fromEntries(Object.entries(answer)) } : {};
   } catch (error) {
     if (error instanceof ApiError) return { problem: error.message };
     throw error;
-  } finally {
-    clearTimeout(timer);
   }
 }
 

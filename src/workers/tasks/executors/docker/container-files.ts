@@ -1,6 +1,7 @@
 /** Reads a file of a container through the engine, which also works before the container starts. */
 import { posix } from 'node:path';
 import type Docker from 'dockerode';
+import { bytesOf } from '../../../../shared/host/streams.ts';
 import { call, callOptional } from '../../../../shared/host/docker/calls.ts';
 import { firstTarEntry } from '../../../../shared/host/docker/tar.ts';
 import type { Cancellation } from '../../../../shared/host/tasks/cancellation.ts';
@@ -26,17 +27,9 @@ export async function readContainerFile(
     const asked = { path: current };
     const stream = await callOptional(() => container.getArchive(asked), cancellation);
     if (stream === undefined) return undefined;
-    const archive = await call(async () => {
-      const chunks: Buffer[] = [];
-      let bytes = 0;
-      for await (const chunk of stream) {
-        chunks.push(Buffer.from(chunk));
-        bytes += chunk.length;
-        if (bytes > bytesMax + OVERHEAD_BYTES)
-          throw new FatalError(`cannot read ${path}: it is larger than ${bytesMax} bytes`);
-      }
-      return Buffer.concat(chunks);
-    }, cancellation);
+    const archive = await call(() => bytesOf(stream, bytesMax + OVERHEAD_BYTES), cancellation);
+    if (archive.length > bytesMax + OVERHEAD_BYTES)
+      throw new FatalError(`cannot read ${path}: it is larger than ${bytesMax} bytes`);
     const entry = await firstTarEntry(archive);
     if (entry?.kind !== 'link') return entry?.data;
     current = posix.resolve(posix.dirname(current), entry.target);
