@@ -2,6 +2,8 @@
  * Simulated task controllers without threads, for many workers in one process. Tasks go through a
  * container's states at once, and stop when they are told to.
  */
+import { BUILD_VERSION } from '../../src/main/version.ts';
+import { FACTS } from '../../src/shared/model/nodes/facts.ts';
 import { timestampOf } from '../../src/shared/model/time.ts';
 import { Task } from '../../src/shared/wire/gen/objects.ts';
 import { NodeDescription, TaskState, TaskStatus } from '../../src/shared/wire/gen/types.ts';
@@ -85,7 +87,8 @@ export class SimulatedControllers implements AgentControllers {
       resources: { nanoCpus: 64e9, memoryBytes: 256 * 2 ** 30 },
       engine: {
         plugins: [
-          { type: 'Runtime', name: 'simulated' },
+          { type: FACTS.runtime, name: 'simulated' },
+          { type: FACTS.version, name: BUILD_VERSION },
           { type: 'Network', name: 'overlay' },
           { type: 'Network', name: 'host' },
         ],

@@ -1,5 +1,6 @@
 /** A Skein worker that follows every feed, and whose tasks start and stop at once. */
 import { FEED_REQUESTS } from '../../../src/main/network/mesh/feed-requests.ts';
+import { BUILD_VERSION } from '../../../src/main/version.ts';
 import { FACTS } from '../../../src/shared/model/nodes/facts.ts';
 import { edgeRequest } from '../../../src/shared/model/routes/edge-backends.ts';
 import type { AssignmentsMessage } from '../../../src/shared/wire/gen/dispatcher.ts';
@@ -33,6 +34,7 @@ export class Worker {
     const plugins = [
       { type: 'Network', name: 'overlay' },
       { type: FACTS.runtime, name: 'docker' },
+      { type: FACTS.version, name: BUILD_VERSION },
       { type: FACTS.host, name: `engine-${this.id}` },
       { type: FACTS.hostMtu, name: '1500' },
       { type: FACTS.tunnel, name: 'vxlan' },

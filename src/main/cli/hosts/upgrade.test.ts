@@ -1,5 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { FACTS } from '../../../shared/model/nodes/facts.ts';
+import { Node } from '../../../shared/wire/gen/objects.ts';
+import { NodeStatusState } from '../../../shared/wire/gen/types.ts';
+import { refuseOldNodes } from './upgrade-plan.ts';
 import { resultText } from './upgrade.ts';
 
 test('a run that may have downgraded is not reported as an upgrade', () => {
@@ -9,4 +13,18 @@ test('a run that may have downgraded is not reported as an upgrade', () => {
     [[], true, 'No node needed a restart.'],
   ] as const)
     assert.equal(resultText(versions, { allowsDowngrade }), expected);
+});
+
+function nodeOf(id: string, version: string, state: NodeStatusState = NodeStatusState.READY): Node {
+  const plugins = [{ type: FACTS.version, name: version }];
+  return Node.create({ id, status: { state }, description: { hostname: id, engine: { plugins } } });
+}
+
+test('[UPG12] a node before 0.7 is refused with the steps that work, unless it is down', () => {
+  const current = nodeOf('a', '0.7.0+85c98924');
+  assert.throws(
+    () => refuseOldNodes([current, nodeOf('b', '0.6.0')]),
+    /b runs Skein 0\.6\.0.*\n.*Stop every node.*\n.*Replace the binary.*\n.*Start the managers/,
+  );
+  refuseOldNodes([current, nodeOf('b', '0.6.0', NodeStatusState.DOWN)]);
 });

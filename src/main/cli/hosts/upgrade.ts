@@ -2,7 +2,7 @@
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import { nodeName } from '../../../shared/client/diagnosis/diagnosis.ts';
 import { factOf, FACTS } from '../../../shared/model/nodes/facts.ts';
-import { nodeVersion } from '../../../shared/model/nodes/node-version.ts';
+import { isTooOld, nodeVersion } from '../../../shared/model/nodes/node-version.ts';
 import { isReady } from '../../../shared/model/states.ts';
 import { unlockKeyText } from '../../../shared/model/unlock-key.ts';
 import { RpcError } from '../../../shared/rpc/errors.ts';
@@ -106,6 +106,10 @@ export class Upgrade {
     if (next.build.generation < installed.build.generation)
       throw refusal(
         "it cannot read the node's state; to downgrade, restore a backup (docs/operate/upgrade.md)",
+      );
+    if (isTooOld(next.build.number))
+      throw refusal(
+        'a version before 0.7 cannot work beside later ones; to downgrade, restore a backup (docs/operate/upgrade.md)',
       );
     if (isOlder(next.build, installed.build) && !this.#options.allowsDowngrade)
       throw refusal('it is older; use a newer package, or --allow-downgrade');

@@ -13,9 +13,10 @@ import { CONTAINER_PATH } from '../../../shared/host/peers/container-check.ts';
 import { Peers } from '../../../shared/host/peers/peers.ts';
 import { postTables } from '../../../shared/host/peers/pushed-tables.ts';
 import { OUTAGE_PREFIXES } from '../../../shared/model/nodes/engine-outage.ts';
+import { FACTS } from '../../../shared/model/nodes/facts.ts';
 import { MachineTable } from '../../../shared/model/networks/machine-table.ts';
 import { NetworkChanges, PushedTables } from '../../../shared/wire/gen/routes.ts';
-import { NodeStatusState, TaskState } from '../../../shared/wire/gen/types.ts';
+import { NodeDescription, NodeStatusState, TaskState } from '../../../shared/wire/gen/types.ts';
 import { testCluster } from '../../cluster/ca/testing/identities.ts';
 import { silentLog } from '../../log.ts';
 import { Role } from '../../cluster/rpc/authorise.ts';
@@ -215,6 +216,20 @@ test('[AWAY10] a node tells only a manager whether a process is in a container',
   const stream = (session ?? assert.fail()).request(CONTAINER_PATH, {}, true);
   const [headers]: IncomingHttpHeaders[] = await once(stream, 'response');
   assert.equal(headers?.[':status'], 403);
+});
+
+test('[UPG12] a node before 0.7 gets no tables while its daemon is away', async (t) => {
+  const { store, pusher } = await setUp(t, false);
+  skipAhead(t);
+  await store.update((tx) => {
+    const node = tx.nodes.get('entry') ?? assert.fail();
+    const plugins = node.description?.engine?.plugins.map((each) =>
+      each.type === FACTS.version ? { ...each, name: '0.6.0' } : each,
+    );
+    tx.nodes.update({ ...node, description: NodeDescription.create({ engine: { plugins } }) });
+  });
+  await store.update(timeOut);
+  assert.deepEqual(await pusher.confirmedNodeIds(TIMEOUT_MS), []);
 });
 
 test('[OPT14] a node is confirmed only while it takes the newest tables', async (t) => {

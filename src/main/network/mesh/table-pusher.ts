@@ -16,6 +16,7 @@ import {
   isRestarting,
   isUnresponsive,
 } from '../../../shared/model/nodes/node-status.ts';
+import { isTooOld, nodeVersion } from '../../../shared/model/nodes/node-version.ts';
 import { hasServingTask } from '../../../shared/model/tasks/task-condition.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import { PushedTables } from '../../../shared/wire/gen/routes.ts';
@@ -134,7 +135,8 @@ export class TablePusher {
   }
 
   #track(node: Node, isRemoved = false): void {
-    const isAway = isUnresponsive(node) || isHeld(node) || isRestarting(node);
+    const isAway =
+      (isUnresponsive(node) || isHeld(node) || isRestarting(node)) && !isTooOld(nodeVersion(node));
     // A node can be removed before the leader has missed its daemon.
     const address = isAway || (isRemoved && !isGivenUp(node)) ? meshAddress(node) : undefined;
     if (address === undefined) return void this.#absent.delete(node.id);

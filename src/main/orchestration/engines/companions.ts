@@ -81,6 +81,11 @@ export class Companions {
     return this.#feed.get(nodeId)?.servesImages;
   }
 
+  /** Undefined if the node has no connected companion. */
+  versionOf(nodeId: string): string | undefined {
+    return this.#feed.get(nodeId)?.version;
+  }
+
   #onChange({ kind, action, object }: Change): void {
     if (kind === 'task') {
       this.#feed.get(object.nodeId)?.changedTasks.add(object.id);

@@ -33,6 +33,7 @@ import { SplitNetworks } from './network/split-networks.ts';
 import { ProblemTracker } from './tracker.ts';
 import { VolumeProblems } from './data/volumes.ts';
 import { tunnelProblems } from './network/tunnels.ts';
+import { oldNodes } from './nodes/old-nodes.ts';
 import { mixedVersions } from './nodes/versions.ts';
 import { dnsProblems } from './network/dns.ts';
 import { missingSshKeys } from './nodes/ssh-keys.ts';
@@ -49,6 +50,7 @@ const sourcesOf = (context: ProblemsContext, hosts: Hosts): readonly ProblemSour
   new DownNodes(context),
   brokenPaths(context),
   nodeFaults(context),
+  oldNodes(context),
   mixedVersions(context),
   new Certificates(context, hosts.agreedMs),
   new RouteCertificates(context, hosts.agreedMs),

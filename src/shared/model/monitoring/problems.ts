@@ -119,6 +119,7 @@ const CLASSES = {
   'plain-tunnels': ORDINARY,
   wireguard: ORDINARY,
   program: SYMPTOM,
+  'old-version': ORDINARY,
   'mixed-versions': ORDINARY,
   quorum: { ...SYMPTOM, rank: 'first' },
   certificate: ORDINARY,

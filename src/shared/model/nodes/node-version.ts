@@ -11,3 +11,11 @@ export function nodeVersion(node: Pick<Node, 'description'>): string | undefined
   if (reported !== undefined) return reported;
   return hasFact(node, FACTS.runtime) ? OLDER_VERSION : undefined;
 }
+
+/** Whether it is a version before 0.7, which cannot run beside this one (UPG12). A Docker Engine has no version. */
+export const isTooOld = (version = ''): boolean =>
+  version === OLDER_VERSION || /^0\.[1-6]\./.test(version);
+
+/** Follows "runs". */
+export const tooOldText = (version = OLDER_VERSION): string =>
+  `${version === OLDER_VERSION ? 'an early version of Skein' : `Skein ${version}`}, which is too old to work beside this version`;

@@ -6,6 +6,7 @@ import { Node, Service, Task } from '../../../../shared/wire/gen/objects.ts';
 import { MountType, NodeStatusState, TaskState } from '../../../../shared/wire/gen/types.ts';
 import { VolumeMode, VolumeRecord } from '../../../../shared/wire/gen/volume_records.ts';
 import { realEnv } from '../../../env.ts';
+import { BUILD_VERSION } from '../../../version.ts';
 import { openMemoryStore } from '../../../cluster/store/testing/memory-log.ts';
 import type { Transaction } from '../../../cluster/store/transaction.ts';
 import { placeOf, rehomed, volumeRecords } from '../../../workloads/volumes/stored.ts';
@@ -15,6 +16,7 @@ const { RUNNING, SHUTDOWN } = TaskState;
 function nodeOf(id: string, mesh: string): Node {
   const plugins = [
     { type: FACTS.runtime, name: 'docker' },
+    { type: FACTS.version, name: BUILD_VERSION },
     { type: FACTS.mesh, name: mesh },
     { type: FACTS.host, name: id },
     { type: FACTS.tunnel, name: 'vxlan' },
