@@ -124,7 +124,7 @@ export class CrowdSession {
     return promise;
   }
 
-  /** Makes a call that an older manager may lack. Resolves with whether it was answered. */
+  /** Makes a call that Docker's manager lacks. Resolves with whether it was answered. */
   tries(headers: Headers, request: Uint8Array): Promise<boolean> {
     return new Promise((resolve) => {
       const events = { onMessage: () => resolve(true), onEnd: () => resolve(false) };

@@ -15,7 +15,7 @@ import { NodeStatusState, type PortConfig, PortConfigPublishMode } from '../wire
 
 export type AddressLoss =
   | { readonly cause: 'old-default' | 'process' | 'internal-networks' }
-  /** Docker Engines, and older versions. */
+  /** Nodes that do not report that they keep it, such as Docker Engines. */
   | { readonly cause: 'old-nodes'; readonly nodes: readonly Node[] }
   | { readonly cause: 'unable-node'; readonly node: Node; readonly problem: string };
 

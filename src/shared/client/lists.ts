@@ -31,7 +31,7 @@ export type ServiceRow = {
   readonly waits?: string;
   /** Set while an update is paused or stalled. */
   readonly haltedUpdate?: HaltedUpdate | undefined;
-  /** Undefined under an older manager or a Docker Engine. */
+  /** Undefined if the manager is a Docker Engine. */
   readonly condition?: Condition | undefined;
   /** Only for a job, or a one-off service that has completed or that another one awaits. */
   readonly lastRun?: JobRun | undefined;

@@ -2,7 +2,7 @@
  * Everyday changes of services and nodes, which the role operator may make. Each function takes an ID and resolves
  * when the change is stored; `followRollout` waits for the tasks.
  *
- * Under an older manager or a Docker Engine they make the same change with `UpdateService` or `UpdateNode`.
+ * While a Docker Engine leads, they make the same change with `UpdateService` or `UpdateNode`.
  */
 import { deepEqual } from '../kit/deep-equal.ts';
 import { Code, hasCode, unless } from '../rpc/errors.ts';
@@ -54,7 +54,7 @@ export const restartService = checked('restart', (cluster, serviceId) =>
   ),
 );
 
-/** Refused under an older leader, which would make the stop the service's rollback target. */
+/** Refused under a Docker Engine as leader, which would make the stop the service's rollback target. */
 export const stopService = checked('stop', async (cluster, serviceId) => {
   try {
     return await cluster.operator.StopService({ serviceId });

@@ -35,7 +35,7 @@ export async function logoutRegistry(cluster: Cluster, host: string): Promise<vo
   await supported(cluster, cluster.registries.LogoutRegistry({ host }));
 }
 
-/** Empty with a manager that is too old to know. */
+/** Empty while a Docker Engine leads. */
 export async function listMixedImages(
   { registries }: Cluster,
   serviceIds: readonly string[],

@@ -31,7 +31,7 @@ const withKnownStates = (condition: ServiceCondition): Condition => ({
   })),
 });
 
-/** By service ID. Undefined if the manager is an older version or a Docker Engine. */
+/** By service ID. Undefined if the manager is a Docker Engine. */
 export async function serviceConditions(
   { problems }: Pick<Cluster, 'problems'>,
   { stack, serviceIds, signal }: ConditionOptions = {},

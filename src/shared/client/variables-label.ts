@@ -7,7 +7,7 @@ import type { ServiceVariables } from '../stack/variable-uses.ts';
 import type { ServiceSpec } from '../wire/gen/specs.ts';
 import { LABELS } from '../model/labels/table.ts';
 
-/** Not below `com.skein.`, where an older manager refuses a deployer's unknown labels. */
+/** Not below `com.skein.`, and stored services have it under this name. */
 export const VARIABLES_LABEL = LABELS.variables.key;
 
 const WORDS_MAX = 500;

@@ -15,7 +15,7 @@ export const TEMPLATE_LIMITS = {
   single: { steps: 50_000, work: 16_000_000 },
   /** All templates of a new service spec. A manager expands them on the thread that runs raft. */
   newSpec: { steps: 50_000, work: 1_000_000 },
-  /** All templates of a task on its node. Wider, because an older manager may have accepted the spec. */
+  /** All templates of a task on its node. Wider, because an earlier version or a Docker Engine may have accepted the spec. */
   task: { steps: 500_000, work: 16_000_000 },
   /** The name of a volume, which the leader expands for every task. */
   volumeName: { steps: 1000, work: 20_000 },

@@ -10,27 +10,21 @@ import { describe, test, type TestContext } from 'node:test';
 import { RUNS_LONG } from '../../../test/support/long.ts';
 import { OLD_RSYNCS } from '../../../test/support/rsync-versions.ts';
 import { TEST_SEED } from '../../../test/support/seed.ts';
-import { until } from '../../../test/support/until.ts';
 import { Random } from '../../shared/kit/random.ts';
 import { TransferKind } from '../../shared/wire/gen/volume_jobs.ts';
 import { CopyReader } from './copy-reader.ts';
 import { hashPieces, type Piece } from './hashes.ts';
-import { PeerConnection } from './peer-connection.ts';
-import { Receiver } from './receiver.ts';
 import { whyNoDisk } from './testing/fake-engine.ts';
 import {
-  identityOf,
   jobOf,
   jobsOf,
   settle,
   startNode,
   transfer,
   twoNodes,
-  WAIT_MS,
 } from '../../../test/support/volume-nodes.ts';
 import { RandomWriter } from './testing/random-writer.ts';
 import { describeTree, shell, whyNoCopies } from './testing/trees.ts';
-import { lineOf } from './transfer-protocol.ts';
 
 const { LIVE, FINAL, CAPTURE, DIRECTORY } = TransferKind;
 const PATH = process.env['PATH'];
@@ -232,43 +226,13 @@ describe('verified copies', { skip: whyNoCopies() }, () => {
     );
   });
 
-  test('[VND44] a node that cannot verify neither sends nor receives, and its copies do not complete a job', async (t) => {
+  test('[VND44] a copy that an earlier version has left unverified does not complete a job', async (t) => {
     const { a, b } = await twoNodes(t);
     const { receive } = await transfer(a, b, FINAL);
     const stateFile = join(b.engine.root, 'data.skein-x', 'skein-copy.json');
     writeFileSync(stateFile, readFileSync(stateFile, 'utf8').replace(/,?"verifiedMs":\d+/, ''));
     await b.restart();
     assert.match((await b.run(receive)).error, /^an older version of Skein made the copy/);
-
-    const next = jobsOf(a, b, LIVE).receive;
-    b.list(next);
-    using older = new PeerConnection(b.peer, await identityOf('a'));
-    const begin = {
-      op: 'begin',
-      job: next.id,
-      recordId: 'rec',
-      bytes: 0,
-      token: '',
-      labels: {},
-    } as const;
-    const error = await until(
-      'the receiver listens',
-      WAIT_MS,
-      async () => (await older.ask(begin, t.signal)).error,
-    );
-    assert.match(error, /^the sending node runs an older version of Skein, which cannot verify/);
-
-    t.mock.method(
-      Receiver.prototype,
-      'serve',
-      async (...[, stream]: Parameters<Receiver['serve']>) => {
-        stream.end(lineOf({}));
-      },
-    );
-    assert.match(
-      await errorOf(a, b, LIVE),
-      /^node b runs an older version of Skein, which cannot verify/,
-    );
   });
 
   test('[VND3] a sender gets no hash of a file outside of the copy', async (t) => {

@@ -292,7 +292,7 @@ test('[LEASE7] the volume waits while most nodes are held, after a drain that le
   await unused.lab.waits(/^$/);
 });
 
-test('[LEASE5] a node that cannot fence, or is too old to, is never replaced', async () => {
+test('[LEASE5] a node that cannot fence, or keeps no leases, is never replaced', async () => {
   const broken = await armed();
   broken.lab.fenceProblem = 'nft is missing';
   await broken.lab.waits(/failover-unready: .* cannot set its fence: nft is missing/);
@@ -302,7 +302,7 @@ test('[LEASE5] a node that cannot fence, or is too old to, is never replaced', a
   const { lab, home } = await open();
   home.abilities = { ...home.abilities, keepsLeases: false };
   await lab.set();
-  await lab.waits(/failover-unready: .* older version/);
+  await lab.waits(/failover-unready: .* cannot take part in automatic failover/);
   lab.kill();
   await lab.waits(/failover-blocked: .* had not confirmed a fence/);
 });

@@ -382,34 +382,20 @@ test('[VMOV45] [VND16] a failed copy is repeated at once with new settings', asy
   assert.deepEqual([[...tried.values()], copyNodes(cluster).length], [[false, true], 1]);
 });
 
-test('[VMOV44] an unverified copy is kept while a node cannot verify, and is made again after its upgrade', async () => {
+test('[VMOV44] a stored copy that was not verified is made again before it is due', async () => {
   const cluster = await MovingCluster.withDb({}, 1n, 2);
   await cluster.setCopies(1, 'data', 3_600_000);
   await cluster.pass(30);
-  const standby = cluster.runner(copyNodes(cluster)[0]);
   const made = newestCopyOf(cluster.record());
   assert.equal(made?.verified, true);
-  const upgraded = standby.abilities;
-  standby.abilities = { ...upgraded, verifiesCopies: false };
-  standby.revive();
-  await cluster.pass(10);
   await cluster.write((tx) => {
     const { id, ...record } = cluster.record();
     const standbys = record.standbys.map((each) => ({ ...each, verified: false }));
     volumeRecords.update(tx, id, { ...record, standbys });
   });
-  await cluster.pass(30);
-  const refusal = /runs an older version of Skein, which cannot verify a copy; upgrade it$/;
-  assert.match(cluster.record().copyFailure?.error ?? '', refusal);
-  assert.equal(newestCopyOf(cluster.record())?.directory, made.directory);
-  await cluster.move(standby.engine.id);
-  await cluster.settle();
-  assert.match(cluster.record().outcome?.error ?? '', refusal);
-
-  standby.abilities = upgraded;
-  standby.revive();
   await cluster.pass(120);
   assert.equal(newestCopyOf(cluster.record())?.verified, true);
+  assert.notDeepEqual(newestCopyOf(cluster.record())?.capturedAt, made.capturedAt);
   assert.equal(cluster.record().copyFailure, undefined);
 });
 

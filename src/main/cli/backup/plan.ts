@@ -147,7 +147,7 @@ export function consequenceOf(
   return `Volume ${plannedTitle(restore)} will go back to backup ${backup.id} of ${when}${origin}.${hint}`;
 }
 
-/** A target that refuses deletions still lists the snapshot of a failed backup. An older node has not marked it. */
+/** A target that refuses deletions still lists the snapshot of a failed backup. Early versions did not mark it. */
 export const incompleteWarnings = (planned: readonly PlannedRestore[]): string[] =>
   planned
     .filter(

@@ -153,7 +153,6 @@ export async function planStack(
   const originals = new Map(
     backups.map((each) => [{ ...each, name: latestNameOf(each, backups, all) }, each]),
   );
-  // An older leader lists the backups of all stacks.
   const points = restorePoints([...originals.keys()]).filter(
     (point) =>
       point.stack === stack ||

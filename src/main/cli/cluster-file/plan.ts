@@ -39,7 +39,7 @@ export async function omittedItems(file: ClusterFile, cluster: Clients): Promise
   };
   const notes = Object.entries(sections).map(async ([subject, section]): Promise<Item[]> => {
     if (section !== settings && subject in file) return [];
-    // A manager that is too old for a section refuses with one of these codes.
+    // A leader that lacks a section, such as a Docker Engine, refuses with one of these codes.
     const stored = await unless(
       Code.FAILED_PRECONDITION,
       unless(Code.UNIMPLEMENTED, section.export(cluster)),

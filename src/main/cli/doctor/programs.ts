@@ -96,7 +96,7 @@ export function triedPrograms(
     const { name } = status;
     const others = nodes.flatMap(({ hostname, abilities }): Place | [] => {
       const version = abilities.programs.find((each) => each.name === name)?.version;
-      // Companions and older versions of Skein do not report nft.
+      // Companions do not report nft.
       if (name === 'nft' && version === undefined) return [];
       const problem = printable(reportedProblem(abilities, name));
       return { name, version: printable(version ?? ''), problem, place: hostname };

@@ -46,7 +46,7 @@ umask 077; printf '%s\\n' "$address" >${file}.new; mv ${file}.new ${file}`;
   }
 }
 
-/** Undefined for an older manager, or a cluster without a leader, which the command's own calls report. */
+/** Undefined for a Docker Engine, or a cluster without a leader, which the command's own calls report. */
 const sshManagers = ({ tokens }: Clients): Promise<ListSshManagersResponse | undefined> =>
   tokens.ListSshManagers({}, { timeoutMs: 5000 }).catch((error: unknown) => {
     if (error instanceof RpcError) return undefined;

@@ -60,7 +60,7 @@ for name in ${job.isUndo ? '' : 'next '}previous; do
   install -m 755 $name "$path.$name" && sync "$path.$name" || finish ${job.isUndo ? 'down' : 'untouched'}
 done
 if ${!job.isUndo}; then
-  # The traffic process keeps serving. Version 0.3 has none, and runs its own binary once more when it stops.
+  # The traffic process keeps serving.
   systemctl stop "$unit"
   touch stopped
   mv "$path.next" "$path" && start && finish upgraded

@@ -28,7 +28,7 @@ const acceptsKey = async (cluster: Cluster): Promise<boolean> =>
 
 /**
  * Enables autolock with a new key. The key is printed first, because it cannot be fetched once the managers have
- * restarted. A Docker Engine or an older leader generates the key itself.
+ * restarted. A Docker Engine as leader generates the key itself.
  */
 export async function setNewUnlockKey(
   cluster: Cluster,

@@ -46,7 +46,7 @@ export async function followManagers(
   const list = await tokens
     .ListSshManagers({ nodeIds: Object.keys(context?.hosts ?? {}) }, { signal })
     .catch((error: unknown) => {
-      // An older manager lacks the call. The command's own calls report anything else.
+      // A Docker Engine lacks the call. The command's own calls report anything else.
       if (error instanceof RpcError || signal.aborted) return undefined;
       throw error;
     });

@@ -203,7 +203,7 @@ export class LocalArchives {
       withAccess(source, list, last?.outline ?? []).map((entry) =>
         entry.path === '' ? { owner: { uid, gid }, ...entry, about } : entry,
       );
-    // An older manager cannot say what is deployed, so only the same bytes avoid a restart.
+    // A Docker Engine as leader cannot say what is deployed, so only the same bytes avoid a restart.
     const parts = this.#stored.archives.areKnown
       ? this.#partsOf(completed(entries))
       : wholeParts(inOlderForm(entries));

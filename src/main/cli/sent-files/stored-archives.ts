@@ -13,7 +13,7 @@ const UNCHECKED: SentPreview = {
 };
 
 export class StoredArchives {
-  /** False for older managers. */
+  /** False if the leader is a Docker Engine. */
   readonly areKnown: boolean;
   readonly #leader: Cluster['consequences'];
   readonly #archives: readonly StoredArchive[];

@@ -148,7 +148,7 @@ export class StoredBinds {
     return this.archives.preview(this.volumeOf(source), outline, ignoredPaths);
   }
 
-  /** Whether this mount has other files than the archive. Under an older manager, the plan of the secrets shows that. */
+  /** Whether this mount has other files than the archive. If the leader is a Docker Engine, the plan of the secrets shows that. */
   lacks(
     { service, target }: BindUse,
     {

@@ -47,7 +47,6 @@ export async function storedFiles(
         ({ secretId }) => byId.get(secretId) ?? [],
       );
       const isState = keptFileAt(container.labels, target)?.isState === true;
-      // An older leader lists only the state files.
       const isWritten =
         changedFiles.includes(secret.id) || stateFiles.some(({ path }) => path === name);
       return { name, service, target, secret, parts, mode, isState, isWritten };

@@ -73,7 +73,7 @@ export async function drain(
   const listed = await allVolumes(cluster);
   const { tasks } = await cluster.control.ListTasks({ filters: { nodeIds: [nodeId] } });
   const drained = await unless(Code.UNIMPLEMENTED, cluster.volumes.Drain({ nodeId, leaveVolumes }));
-  // An older leader moves no volumes.
+  // A Docker Engine as leader moves no volumes.
   if (drained === undefined) await drainNode(cluster, nodeId);
   if (detach) return;
   const own = listed.filter((volume) => isLeaving(volume, nodeId));

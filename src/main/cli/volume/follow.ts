@@ -177,7 +177,7 @@ export class VolumeWatch {
     );
   }
 
-  /** @throws CommandError unless the volume's node reports it there. An older leader or node ignores the request. */
+  /** @throws CommandError unless the volume's node reports it there. */
   async requirePlace({ id, name }: NamedVolume, isPooled: boolean): Promise<void> {
     const { clock } = this.#cluster;
     const endMs = clock.nowMs() + REPORT_MS;

@@ -23,7 +23,7 @@ export async function poolNode(
   return { nodeId: node.id, name: nodeName(node) };
 }
 
-/** Undefined if the node has none or is not connected, under an older leader, and for a deployer's token. */
+/** Undefined if the node has none or is not connected, if a Docker Engine leads, and for a deployer's token. */
 export async function poolOf(cluster: Cluster, nodeId: string): Promise<VolumePool | undefined> {
   const listing = unless(Code.PERMISSION_DENIED, cluster.volumes.ListPools({}));
   const listed = await unless(Code.UNIMPLEMENTED, listing);

@@ -201,7 +201,7 @@ function closeOrAbort(socket: TLSSocket, signal: AbortSignal): Promise<void> {
 }
 
 /**
- * Holds an idle HTTP/2 connection to a manager that has no links: an older Skein or a Docker Engine. That
+ * Holds an idle HTTP/2 connection to a manager that has no links, such as a Docker Engine. That
  * needs no polling, and an upgrade is noticed at once, because it closes the connection.
  */
 function waitForRestart(socket: TLSSocket): Promise<void> {

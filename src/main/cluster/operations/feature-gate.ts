@@ -1,8 +1,8 @@
 /**
  * Refuses control requests that need a feature which the leader, or a manager that may lead next, lacks.
  *
- * A follower checks a request before it relays it, because an older leader checks nothing. A leader
- * checks the requests that it handles, because an older follower checks nothing either.
+ * A follower checks a request before it relays it, because the leader may be a Docker Engine or lack the feature. A
+ * leader checks the requests that it handles, because the same is true of the follower that has relayed them.
  */
 import type { FeatureNeed } from '../../../shared/model/features.ts';
 import { FeatureCheck } from '../../../shared/rpc/feature-check.ts';

@@ -71,7 +71,7 @@ export class GroupFeatures {
       this.#asking.get(raftId) ?? this.#ask(member).finally(() => this.#asking.delete(raftId));
     this.#asking.set(raftId, asking);
     const result = await asking;
-    // An older manager is asked every time, so that its upgrade takes effect immediately.
+    // A manager that lacks a feature is asked every time, so that its upgrade takes effect immediately.
     const isOlder = FEATURE_NAMES.some((name) => result.features?.includes(name) === false);
     if (isOlder && result.engine !== true) this.#recent.delete(raftId);
     else this.#recent.set(raftId, { atMs: nowMs(), result });

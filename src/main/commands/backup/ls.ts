@@ -35,7 +35,6 @@ async function listOfStack(cluster: Cluster, stack: string, target: string) {
   const namesake = await cluster.backups.ListBackups({ name: stack, target });
   if (namesake.backups.length > 0) return undefined;
   const listed = await cluster.backups.ListBackups({ stack, target });
-  // An older leader lists all volumes.
   const points = restorePoints(listed.backups).filter(
     (point) => point.stack === stack || point.backups.some(({ recordId }) => ids.has(recordId)),
   );

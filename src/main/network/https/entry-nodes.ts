@@ -10,7 +10,7 @@ import type { CertificatesContext } from './context.ts';
 import { clusterSpecIn } from './settings.ts';
 
 const POLL_MS = 250;
-/** 30 s. A node of an older version never reports. */
+/** 30 s. A node may never report. */
 const POLLS_MAX = 120;
 /** Nodes report their listeners, but not which routes they have received. */
 const DELIVERY_MS = 1000;

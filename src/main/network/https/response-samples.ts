@@ -7,7 +7,7 @@ import type { NodeLinks } from '../../cluster/link/node-links.ts';
 const TIMEOUT_MS = 1500;
 const NAME = /^[A-Z*]{1,16} [\w./*-]{1,150}$/;
 
-/** Leaves out older nodes, and those that do not respond, which have problems of their own. */
+/** Leaves out nodes that do not respond, which have problems of their own. */
 export async function responseSamples(
   links: Pick<NodeLinks, 'askAll'>,
   nodeIds: readonly string[],

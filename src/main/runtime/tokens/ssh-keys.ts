@@ -92,7 +92,7 @@ export class SshKeys implements Component {
     try {
       await this.reconcile();
     } catch (error) {
-      // There is no leader, or an older one. `skein problems` lists a manager that has never reported.
+      // There is no leader, or it is a Docker Engine. `skein problems` lists a manager that has never reported.
       this.#context.log.debug({ error }, 'cannot update the SSH keys of tokens; retrying');
     }
   }

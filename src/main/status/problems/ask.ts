@@ -29,7 +29,7 @@ export async function ask<Request, Response>(
   throw new RpcError(Code.DEADLINE_EXCEEDED, 'the leader did not respond in time');
 }
 
-/** Undefined if a Docker Engine or an older version leads, which has no such reports. */
+/** Undefined if a Docker Engine leads, which has no such reports. */
 export const askForReports = <Request, Response>(
   ...call: Parameters<typeof ask<Request, Response>>
 ): Promise<Response | undefined> => unless(Code.UNIMPLEMENTED, ask(...call));

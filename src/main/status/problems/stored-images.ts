@@ -57,7 +57,7 @@ export function storedImages(
       [...view.services.all()].filter(({ spec }) => storedImageOf(spec.task) !== undefined),
     );
     if (services.length === 0) return { found: [] };
-    // A leader that is a Docker Engine or an older Skein cannot say.
+    // A leader that is a Docker Engine cannot say.
     const list = await unless(Code.UNIMPLEMENTED, ask(context, SERVICES.Images.ListImages, {}));
     if (list === undefined) return { found: [] };
     // A manager that has just joined is still copying the images.

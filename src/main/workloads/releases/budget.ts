@@ -9,7 +9,7 @@ import type { View } from '../../cluster/store/view.ts';
 /** A manager holds each byte once, and up to three times while it receives a snapshot. */
 const MEMORY_SHARE = 1 / 10;
 
-/** Older managers and Docker Engines report only the host's memory. */
+/** Docker Engines report only the host's memory. */
 const memoryOf = ({ description }: Node): number =>
   Number(description?.engine?.labels[LABELS.memoryLimit.key]) ||
   description?.resources?.memoryBytes ||

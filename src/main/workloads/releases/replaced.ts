@@ -41,7 +41,7 @@ function digestOf(service: Service | undefined): string {
   return valueDigest(ServiceSpec.decode(ServiceSpec.encode(spec)));
 }
 
-/** The digests also reveal a change that was not noted, such as one under an older leader. */
+/** The digests also reveal a change that was not noted, such as one while a Docker Engine led. */
 function validRecord(view: View, stack: string, name: string, service: Service | undefined) {
   const record = REPLACED.get(view, keyOf(stack, name));
   if (record === undefined || record.rightId !== rightOf(view, stack)?.id) return undefined;

@@ -120,7 +120,7 @@ export async function makeRoom(context: ReleasesContext, request: RoomRequest): 
   return room;
 }
 
-/** After a release with new sent files: an older client makes no room, and two deploys can take the same room. */
+/** After a release with new sent files: two deploys can take the same room. */
 export async function makeRoomAfter(context: ReleasesContext, release: Release): Promise<void> {
   const { stack, number } = release;
   const hasAdded = context.store.view((view) => {

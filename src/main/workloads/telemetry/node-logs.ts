@@ -10,8 +10,7 @@ import {
 import { implement, type Implementation, type Sink } from '../../cluster/rpc/service.ts';
 import type { Telemetry } from './thread.ts';
 
-const OFF =
-  'logs no new requests: the request log is turned off, or the leader is an older version';
+const OFF = 'logs no new requests: the request log is turned off, or the leader is a Docker Engine';
 
 /** Empty without a log store: managers then know from the link's greeting that there is none. */
 export function nodeLogServices(

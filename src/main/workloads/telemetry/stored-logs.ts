@@ -55,7 +55,6 @@ export class StoredLogs implements Component {
     const service = implement('StoredLogs', {
       SearchLogs: (request, caller, sink) =>
         this.#search({ ...request, requests: undefined }, caller, sink),
-      // A call of its own, because an older manager would ignore the filter and send task logs.
       SearchRequests: ({ requests = RequestFilter.create({}), ...request }, caller, sink) =>
         this.#search({ ...request, requests }, caller, sink),
       ListEndedTasks: async (request, caller) => {

@@ -22,8 +22,6 @@ import { volumeRecords } from './stored.ts';
 export type HookService = {
   /** Empty if no service mounts the volume, or if there is a problem. */
   readonly service: string;
-  /** A node would not find it without its name. */
-  readonly isOneOfSeveral?: boolean;
   readonly problem?: string;
   readonly isAmbiguous?: boolean;
   /** If it is ambiguous: the services, sorted by name. */
@@ -59,10 +57,9 @@ export function hookServiceOf(
     const problem = `its hooks are to run in service ${key}, which does not mount it`;
     return mounts.length === 0 ? { service: '' } : { service: '', problem };
   }
-  if (second === undefined)
-    return { service: first, isOneOfSeveral: key !== '' && mounters.length > 1 };
+  if (second === undefined) return { service: first };
   const remembered = backupStateOf(view, volume.id)?.hookService ?? '';
-  if (candidates.includes(remembered)) return { service: remembered, isOneOfSeveral: true };
+  if (candidates.includes(remembered)) return { service: remembered };
   return { service: '', problem: severalWritersText(candidates), isAmbiguous: true, candidates };
 }
 

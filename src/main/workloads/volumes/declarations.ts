@@ -27,7 +27,7 @@ const isExternal = ({ service, mount }: ServiceMount): boolean =>
   declaringStackOf(mount) === undefined &&
   localVolumesOf(service.spec.task).some(({ source }) => source === mount.source);
 
-/** @param mounts of this volume by the stack's services, which an older leader may have deployed */
+/** @param mounts of this volume by the stack's services, which an earlier version or a Docker Engine may have deployed */
 export function declarationOf(
   view: View,
   stack: string,
@@ -84,7 +84,7 @@ export function noteDeclarations(
   const byName = (each: Service | undefined) =>
     Map.groupBy(each === undefined ? [] : mountsOf(tx, each), ({ name }) => name);
   const earlier = byName(before);
-  // An older leader has stored nothing when it deployed this spec.
+  // An earlier version or a Docker Engine stored nothing when it deployed this spec.
   for (const [name, mounts] of earlier)
     if (storedOf(tx, stack, name) === undefined)
       declare(tx, declarationOf(tx, stack, name, mounts), newId);

@@ -131,7 +131,7 @@ export function storeHolders(
   if (change !== undefined) updatePolicy(tx, name, change, newId);
 }
 
-/** The volumes whose stored holders a report has outdated, or whose tasks an older leader has placed without storing any. */
+/** The volumes whose stored holders a report has outdated, or whose tasks an earlier version or a Docker Engine has placed without storing any. */
 export function namesWithNewHolders(
   view: View,
   inventory: VolumeInventory,

@@ -11,7 +11,7 @@ export type VolumeHolder = {
   readonly nodeId: string;
   /** False if the volume has another driver or driver options there, such as an NFS share. */
   readonly isLocal: boolean;
-  /** The key of the data behind a volume that is not local. Older nodes do not report it. */
+  /** The key of the data behind a volume that is not local. */
   readonly key?: string;
   readonly isPooled?: true;
   /** Absent if it has files, or has not been measured. */

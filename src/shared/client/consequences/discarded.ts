@@ -53,7 +53,7 @@ function findingOf(
 const holdsData = (spec: Version['spec'], { kind, writes, target }: DataUse): boolean =>
   kind === 'anonymous' && writes && !isJob(spec) && !followsImage(spec, target);
 
-/** The service's anonymous volumes that outlast its containers. An older leader lists none. */
+/** The service's anonymous volumes that outlast its containers. A Docker Engine as leader lists none. */
 const keptVolumesOf = (facts: Facts, { spec }: Service): readonly AnonymousVolume[] =>
   facts
     .binds()

@@ -6,7 +6,7 @@ import type { Companion } from '../../wire/gen/companions.ts';
 import type { Node } from '../../wire/gen/objects.ts';
 import type { Cluster } from '../cluster.ts';
 
-/** The connected companions of these nodes, by node ID. There are none under an older leader or a Docker Engine. */
+/** The connected companions of these nodes, by node ID. There are none while a Docker Engine leads. */
 export async function listCompanions(
   cluster: Pick<Cluster, 'companions'>,
   nodes: readonly Node[],

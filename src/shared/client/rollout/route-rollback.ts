@@ -17,7 +17,7 @@ export function hasMovedPort({ spec, previousSpec }: Service): boolean {
 }
 
 /**
- * An older leader records this as a manual rollback.
+ * A Docker Engine as leader records this as a manual rollback.
  *
  * @param checked the service as it was checked. A later change of its spec is not rolled back.
  * @throws RpcError

@@ -10,7 +10,7 @@ export const statusWord = ({ status }: Node): string => wordFor(NodeStatusState,
 export const availabilityWord = ({ spec }: Node): string =>
   wordFor(NodeSpecAvailability, spec.availability);
 
-/** The leader's message, or the outage of the node's engine if an older leader has ignored it. */
+/** The leader's message, or the outage of the node's engine if a Docker Engine as leader has ignored it. */
 export function statusMessage({ status, description }: Node): string {
   const outage = engineOutageOf(description);
   return status.message === '' && outage !== undefined ? outageMessage(outage) : status.message;

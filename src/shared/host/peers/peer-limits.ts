@@ -18,8 +18,8 @@ export const PEER = {
 /** The path of a stream that carries an HTTP request, instead of a connection (http/peer-protocol.ts). */
 export const REQUEST_PATH = '/http';
 
-/** Names a stream's client, for the limits of the task's node. Older versions do not send it. */
+/** Names a stream's client, for the limits of the task's node. */
 export const CALLER_HEADER = 'skein-caller';
 
-/** `ADDRESS:PORT` of a client that the task is to see. Older versions neither send nor read it. */
+/** `ADDRESS:PORT` of a client that the task is to see. */
 export const CLIENT_HEADER = 'skein-client';

@@ -47,7 +47,7 @@ const snapshotTimeOf = ({ createdAt }: VolumeBackup): Timestamp | undefined =>
 export const dataTimeOf = (backup: VolumeBackup): Timestamp | undefined =>
   backup.point?.earliest ?? snapshotTimeOf(backup);
 
-/** An older node keeps only the newest backup of a volume that has always been empty. It fits the earlier points. */
+/** Early versions kept only the newest backup of a volume that has always been empty. It fits the earlier points. */
 function emptySince(all: readonly VolumeBackup[], recordId: string, timeMs: number) {
   const oldest = all.find((each) => each.recordId === recordId);
   return oldest?.isEmpty === true &&
@@ -70,7 +70,7 @@ function pointOf(own: readonly VolumeBackup[], all: readonly VolumeBackup[]) {
   const missing = parts.filter((part) =>
     backups.every(({ recordId, isIncomplete }) => recordId !== part.recordId || isIncomplete),
   );
-  // An older node stores the volumes of one pause one after the other.
+  // Early versions stored the volumes of one pause one after the other.
   const isOnePause = described.length === 0 && new Set(own.map(({ node }) => node)).size === 1;
   // A deploy may have come between parts that are apart.
   const releases = described.map(({ release }) => release);

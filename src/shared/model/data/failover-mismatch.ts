@@ -71,7 +71,7 @@ export function newerBackupSentences(
   ];
 }
 
-/** Names the standby copies that a failover to the data on this node sets aside. An older leader reports no position, and sets none aside. */
+/** Names the standby copies that a failover to the data on this node sets aside. Without a position, none is. */
 export function unusedCopySentences(
   record: VolumeRecord,
   sourceId: string | undefined,

@@ -3,7 +3,7 @@ import type { ServiceSpec } from '../../wire/gen/specs.ts';
 import { storedImageOf } from './stored-images.ts';
 import { LABELS } from '../labels/table.ts';
 
-/** Not below `com.skein.`, where an older manager refuses a deployer's unknown labels. It grants nothing. */
+/** Not below `com.skein.`, and stored services have it under this name. It grants nothing. */
 export const BUILD_LABEL = LABELS.build.key;
 
 /** `build` or `image`, as the service's Compose file says. A service that an older version has stored lacks it. */

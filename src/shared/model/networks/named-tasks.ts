@@ -7,7 +7,7 @@ export type NamedAttachment = {
   readonly addresses: readonly string[];
   /** The service's name and aliases, each also with the prefix `tasks.`. */
   readonly names: readonly string[];
-  /** This and the following fields are empty in a place that an older leader sent. */
+  /** This and the following fields are empty in the tables that version 0.1 has saved. */
   readonly serviceId: string;
   readonly networkName: string;
   readonly isInternal: boolean;

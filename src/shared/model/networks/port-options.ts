@@ -16,7 +16,7 @@ import { LABELS } from '../labels/table.ts';
 export type PortOptions = {
   /** The address on which each node publishes the port; empty for all of its publish addresses. */
   readonly address: string;
-  /** More addresses. They come before `address` in the label, because older versions read only the last one. */
+  /** More addresses. They come before `address` in the label. */
   readonly otherAddresses: readonly string[];
   /** Send the client's address to tasks in a PROXY protocol version 2 header. */
   readonly proxyProtocol: boolean;

@@ -33,7 +33,7 @@ export function engineOutageOf(description: NodeDescription | undefined): Engine
   return plugins.some(isDiskFailurePlugin) ? { ...outage, isDisk: true } : outage;
 }
 
-/** Adds the outage to a description. The runtime `none` stops older leaders from placing tasks on the node. */
+/** Adds the outage to a description. The runtime `none` stops the leader from placing tasks on the node. */
 export function withEngineOutage(
   description: NodeDescription,
   { reason, isLost, isDisk }: EngineOutage,

@@ -80,7 +80,7 @@ export const FACTS = {
   engineDown: 'EngineDown',
   /** That grace period is over. */
   engineLost: 'EngineLost',
-  /** `disk`: the engine's disk has failed. Sent with one of the two above, so that an older leader also sees an outage. */
+  /** `disk`: the engine's disk has failed. Sent with one of the two above. */
   engineFault: 'EngineFault',
   /** The kind of a disk and its level, such as `docker full` or `docker low`. */
   disk: 'Disk',

@@ -47,13 +47,13 @@ export function versionProblem(name: ProgramName, version: string): string {
 export const restoresHoles = (resticVersion: string): boolean =>
   isAtLeast(resticVersion, SPARSE_RESTIC);
 
-/** Empty if the node has not reported one, as older versions of Skein do not. */
+/** Empty if the node has not reported one. */
 export const reportedVersion = (
   abilities: VolumeAbilities | undefined,
   name: ProgramName,
 ): string => abilities?.programs.find((each) => each.name === name)?.version ?? '';
 
-/** Why a node cannot use a program; empty if it can. Older versions of Skein report only whether it is installed. */
+/** Why a node cannot use a program; empty if it can. */
 export function reportedProblem(abilities: VolumeAbilities, name: ProgramName): string {
   const status = abilities.programs.find((each) => each.name === name);
   if (status !== undefined) return status.problem;

@@ -34,7 +34,7 @@ export const routeLabels = (labels: Labels): (readonly [key: string, text: strin
 
 const parsed = new WeakMap<Labels, readonly Route[]>();
 
-/** The routes as written. A malformed label, which only an older leader would store, is ignored. */
+/** The routes as written. A malformed label, which a Docker Engine as leader would store, is ignored. */
 export function labelledRoutes(labels: Labels): readonly Route[] {
   const known = parsed.get(labels);
   if (known !== undefined) return known;

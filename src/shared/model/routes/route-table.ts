@@ -7,7 +7,7 @@ export class RouteTable {
   readonly services = new Map<string, RouteService>();
   /** Removed from the cluster. */
   readonly barred = new Set<string>();
-  /** What may send to the tunnel and mesh ports. Empty if no leader has said; an older leader does not change it. */
+  /** What may send to the tunnel and mesh ports. Empty if no leader has said. */
   readonly sources = new Set<string>();
   /** Whether a manager has told any routes; SwarmKit's do not. */
   isLoaded = false;

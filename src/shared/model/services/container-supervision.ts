@@ -13,6 +13,6 @@ type Described = Pick<Node, 'description'>;
 export const supervisesFully = (node: Described): boolean =>
   node.description?.engine?.labels[JOIN_LABEL] !== undefined;
 
-/** A Docker Engine node, or an older worker that uses Docker. */
+/** A Docker Engine node, or a worker that uses Docker and does not announce that it supervises fully. */
 export const supervisesPartly = (node: Described): boolean =>
   isEngineNode(node) || (runsContainers(node) && !supervisesFully(node));

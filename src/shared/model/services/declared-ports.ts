@@ -4,7 +4,7 @@ import { PortConfigProtocol } from '../../wire/gen/types.ts';
 import { routedPorts } from '../routes/routed-ports.ts';
 import { LABELS } from '../labels/table.ts';
 
-/** The TCP ports of `expose`. Not below `com.skein.`, where an older manager refuses a deployer's unknown labels. */
+/** The TCP ports of `expose`. Not below `com.skein.`, and stored services have it under this name. */
 export const EXPOSED_LABEL = LABELS.exposedPorts.key;
 
 /** A service's spec, or the copies in a task: its `serviceAnnotations` and `endpoint`. */

@@ -2,7 +2,7 @@
 import { LABELS } from '../labels/table.ts';
 
 const PORTS_LABEL = LABELS.successionPorts.key;
-/** Lists the ports that must reply. Version 0.4 writes `true` for a server, and reads any value as that. */
+/** Lists the ports that must reply. Version 0.4 stored `true` for a server. */
 const HTTP_LABEL = LABELS.successionHttp.key;
 const ANYWHERE_LABEL = LABELS.successionAnywhere.key;
 const REQUIRED_LABEL = LABELS.successionRequired.key;
@@ -10,7 +10,7 @@ const REQUIRED_LABEL = LABELS.successionRequired.key;
 /** Tasks of the previous version serve until this one is healthy. Its value is a `Trial`. */
 export const TRIAL_LABEL = LABELS.successionTrial.key;
 
-/** `passed` if another task of the update has already passed its trial. Version 0.5 reads any value as `true`. */
+/** `passed` if another task of the update has already passed its trial. */
 export type Trial = 'true' | 'passed';
 
 /** Whether a task with this value of the label gets no early checks (DOC176). */
@@ -54,7 +54,7 @@ export function successionOf(task: {
   if (ports === undefined) return undefined;
   const http = task.label(HTTP_LABEL);
   const isRequired = task.label(REQUIRED_LABEL) !== undefined;
-  // Version 0.4 includes undeclared ports, and servers that reply in HTTP/2 or FastCGI.
+  // What version 0.4 stored includes undeclared ports, and servers that reply in HTTP/2 or FastCGI.
   if (http === 'true') return { ports, httpPorts: [], isAnywhere: true, isRequired };
   return {
     ports,

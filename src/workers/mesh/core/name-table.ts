@@ -348,7 +348,7 @@ const slotOf = ({ place, task }: Endpoint): string =>
 
 const keyOf = (networkId: string, name: string): string => `${networkId}/${name.toLowerCase()}`;
 
-/** Without the `tasks.` forms, which lookups derive: an older leader sends none for aliases. */
+/** Without the `tasks.` forms, which lookups derive. */
 const serviceNames = ({ names }: NamedAttachment): readonly string[] =>
   names.filter(
     (name) => !name.startsWith(TASKS_PREFIX) || !names.includes(name.slice(TASKS_PREFIX.length)),

@@ -18,7 +18,7 @@ import { machineOf } from '../../../workloads/volumes/machines.ts';
 import { readRepeating } from './swarm-defaults.ts';
 
 export async function readFacts(cluster: Cluster) {
-  // An older leader would not say where a target is, and so make it look safe.
+  // A Docker Engine as leader has no backup targets or drills to examine.
   await requireFeature(cluster, 'drills');
   const { control, backups } = cluster;
   const [
@@ -68,7 +68,7 @@ export async function readFacts(cluster: Cluster) {
     networks,
     services: services.filter(({ spec }) => !isRun(spec.annotations)),
     runningOf: ({ id }: Service): readonly Task[] => byService.get(id) ?? [],
-    /** Undefined under an older manager. */
+    /** Undefined if the manager cannot judge it. */
     conditionOf: ({ id }: Service) => conditions?.get(id),
     /** The IDs of services that Swarm's defaults have restarted after exit code 0. */
     repeating,

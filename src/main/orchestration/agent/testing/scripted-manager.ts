@@ -8,7 +8,6 @@ import type {
 import {
   AssignmentsMessage as AssignmentsCodec,
   SessionMessage as SessionCodec,
-  TasksMessage as TasksCodec,
 } from '../../../../shared/wire/gen/dispatcher.ts';
 import {
   type PublishLogsMessage,
@@ -81,7 +80,6 @@ type SessionStream = OpenStream<SessionRequest, SessionMessage>;
 export class ScriptedManager implements AsyncDisposable {
   readonly sessions = new Inbox<SessionStream>();
   readonly assignments = new Inbox<OpenStream<unknown, AssignmentsMessage>>();
-  readonly taskLists = new Inbox<OpenStream<unknown, TasksCodec>>();
   readonly listeners = new Inbox<OpenStream<unknown, SubscriptionCodec>>();
   readonly reports = new Inbox<UpdateTaskStatusRequest>();
   readonly published = new Inbox<PublishLogsMessage>();
@@ -92,19 +90,14 @@ export class ScriptedManager implements AsyncDisposable {
   onReport: () => void = () => undefined;
   #listener: Listener | undefined;
 
-  /** Which methods it has; an old manager has no `Assignments` and no log broker. */
-  static async start(
-    cluster: TestCluster,
-    nodeId: string,
-    { old = false } = {},
-  ): Promise<ScriptedManager> {
+  static async start(cluster: TestCluster, nodeId: string): Promise<ScriptedManager> {
     const manager = new ScriptedManager();
     manager.#listener = await listenTcp({
       host: '127.0.0.1',
       port: 0,
       credentials: await cluster.member(nodeId, Role.MANAGER),
       policy: { organization: cluster.organization, isRemoved: () => false },
-      services: manager.#services(old),
+      services: manager.#services(),
       log: silentLog,
     });
     return manager;
@@ -114,7 +107,7 @@ export class ScriptedManager implements AsyncDisposable {
     return this.#listener?.address ?? '';
   }
 
-  #services(old: boolean) {
+  #services() {
     const dispatcher = {
       Session: async (request: SessionRequest, _: unknown, sink: Sink<SessionMessage>) => {
         const stream = new OpenStream(request, sink, SessionCodec);
@@ -131,14 +124,6 @@ export class ScriptedManager implements AsyncDisposable {
         return {};
       },
     };
-    if (old) {
-      const Tasks = async (request: unknown, _: unknown, sink: Sink<TasksCodec>): Promise<void> => {
-        const stream = new OpenStream(request, sink, TasksCodec);
-        this.taskLists.push(stream);
-        await stream.over;
-      };
-      return [implement('Dispatcher', { ...dispatcher, Tasks })];
-    }
     return [
       implement('Dispatcher', {
         ...dispatcher,

@@ -1,5 +1,5 @@
 /**
- * A Docker Engine or an older worker reports exit code 0 as success even if the container was stopped: at a restart, or
+ * A Docker Engine reports exit code 0 as success even if the container was stopped: at a restart, or
  * because of a health check. A server without `restart` would then stay down (MNG12).
  */
 import { hasDefaultRestart } from '../../../../shared/model/services/default-restart.ts';

@@ -116,7 +116,7 @@ export class LeaderStream {
     } else if (refusal !== undefined) {
       this.#status.report('warn', `the leader refuses this companion: ${refusal.message}`);
     } else if (failures.some(({ code }) => code === Code.UNIMPLEMENTED)) {
-      const cause = 'the leader is a Docker Engine or an older Skein';
+      const cause = 'the leader is a Docker Engine';
       this.#status.report('info', `waiting for a leader that supports companions: ${cause}`);
     } else {
       this.#status.report('warn', 'cannot reach the leader; retrying', { error: failures[0] });

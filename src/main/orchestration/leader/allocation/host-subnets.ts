@@ -7,7 +7,7 @@ import type { Node } from '../../../../shared/wire/gen/objects.ts';
 /** A cloud host has no routes to the other subnets of its VPC, which is usually a /16. */
 const VPC_PREFIX = 16;
 
-/** Assumed for the LAN of a node's address, since Docker Engines and older nodes report no networks. */
+/** Assumed for the LAN of a node's address, since Docker Engines report no networks. */
 const LAN_PREFIX = 24;
 
 /** @param pools the cluster's. In pools that the user chose, no VPC is assumed */

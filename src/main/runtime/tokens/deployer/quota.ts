@@ -29,7 +29,7 @@ export function checkQuota(own: Ownership, spec: Payload, stored?: Payload): voi
     .filter((each) => own.has(each) && isAlike(each.spec))
     .reduce((sum, each) => sum + sizeOf(each.spec), ofVariables);
   const budget = sentBudgetBytes(view);
-  // An older client stores its files before the leader makes room for them.
+  // A client may store its files before the leader makes room for them.
   const limit = isSent(spec) ? budget + ARCHIVE_LIMITS.compressedBytes : budget * OTHERS_SHARE;
   if (added <= 0 || used + added <= limit) return;
   throw new RpcError(

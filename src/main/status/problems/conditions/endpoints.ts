@@ -54,7 +54,7 @@ const combined = (first: Check, second: Check): Check =>
   [first, second].find(({ state }) => state === 'unchecked') ??
   first;
 
-/** Not `fails`, which fails a rollout, also that of an older client. No release can change a firewall. */
+/** Not `fails`, which fails a rollout. No release can change a firewall. */
 const BLOCKED = unchecked("a host's firewall blocks the port");
 
 function meshCheck(service: Service, port: PortConfig, { mesh, firewalls }: Evidence): Check {

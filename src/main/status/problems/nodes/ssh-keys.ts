@@ -33,8 +33,7 @@ function findingOf({ error, unknownKeys, unlimitedKeys }: SshHost): Finding | un
 
 const notSetUp = ({ status }: Node): Finding => ({
   code: 'ssh-keys',
-  reason:
-    'does not install the SSH keys of tokens, because it was not set up over SSH or runs an older version',
+  reason: 'does not install the SSH keys of tokens, because it was not set up over SSH',
   command: skeinCommand('node', 'add', `ssh://root@${status.addr || 'HOST'}`),
 });
 

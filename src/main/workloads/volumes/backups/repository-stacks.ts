@@ -32,7 +32,7 @@ const storedIn = (view: View, place: Place) =>
 export const storedStacksOf = (view: View, place: Place): readonly string[] | undefined =>
   storedIn(view, place)?.find(({ recordId }) => recordId === place.recordId)?.stacks;
 
-/** An older leader adds points without a note, so what is known about an existing volume lasts only for one term. */
+/** Earlier versions added points without a note, so what is known about an existing volume lasts only for one term. */
 export class RepositoryStacks {
   /** By the ID of the target's record and the volume's. */
   readonly #read = new Map<string, readonly string[]>();

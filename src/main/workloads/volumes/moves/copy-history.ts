@@ -42,7 +42,7 @@ export function withRun(view: View, name: string, nodeId: string, runId: string)
   return withStarted({ ...history, standbys }, { ...started, runIds });
 }
 
-/** For the copy that is being made. Undefined if an older leader has begun it. */
+/** For the copy that is being made. Undefined if an earlier version has begun it. */
 export function stampOf(view: View, { name, epoch, copyRun }: VolumeRecord): CopyStamp | undefined {
   const { nodeId, settled, runIds } = startedOn(
     historyOf(view, name),

@@ -86,7 +86,7 @@ function whyNotShownReady(view: View, volume: Volume): string | undefined {
 /** The record for clients. */
 export function withCurrentReadiness(view: View, volume: Volume): VolumeRecord {
   const { value: record } = volume;
-  // An older leader stores no checks.
+  // Earlier versions stored no checks.
   if (!isFailoverReady(record) || record.startChecks.length === 0) return record;
   const error = whyNotShownReady(view, volume);
   return error ? { ...record, failoverObstacle: VolumeFailure.create({ error }) } : record;

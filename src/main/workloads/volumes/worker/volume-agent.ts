@@ -69,7 +69,7 @@ export class VolumeAgent {
       if (held !== undefined) return held.names;
     } catch (error) {
       if (!(error instanceof RpcError)) throw error;
-      // An older leader keeps no records, and a removed node holds nothing for the cluster.
+      // A Docker Engine as leader keeps no records, and a removed node holds nothing for the cluster.
       if (error.code === Code.UNIMPLEMENTED || error.code === Code.PERMISSION_DENIED) return [];
     }
     return [...(await this.#marked()), ...writtenFiles()];

@@ -36,7 +36,7 @@ const namesOf = (jobs: readonly Job[], attempts: readonly Task[]): string[] =>
 const howToStop = (names: readonly string[]): string =>
   `to end it, run "${skeinCommand('service', 'stop', ...names)}"`;
 
-/** Warnings about those of a failed or undone release's jobs that still run, or that an older leader would retry. */
+/** Warnings about those of a failed or undone release's jobs that still run, or that a Docker Engine as leader would retry. */
 export async function jobWarnings(
   cluster: Cluster,
   jobNames: readonly string[],

@@ -12,7 +12,7 @@ const replicasOf = ({ mode }: ServiceSpec): bigint | undefined =>
  * A user's rollback stops no service. The automatic one of `--atomic` starts no stopped service, because nobody is
  * asked.
  *
- * @param released may have a stop, if a leader of version 0.4 has returned it
+ * @param released may have a stop, if version 0.4 has stored it
  */
 export function restoredService(
   released: ServiceSpec,

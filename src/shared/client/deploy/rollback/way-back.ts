@@ -83,7 +83,7 @@ type Asked = {
   readonly waitMs: number;
 };
 
-/** A failure to ask is only a warning. An older leader gives no advice. */
+/** A failure to ask is only a warning. A Docker Engine as leader gives no advice. */
 async function readWayBack(
   { releases }: Cluster,
   asked: Asked,

@@ -23,7 +23,7 @@ export const changeOf = (draft: Draft, transitions: readonly Transition[]): Plan
     },
   });
 
-/** The pruned services whose data another takes over. An older leader delays the new task only for tracked volumes. */
+/** The pruned services whose data another takes over. `awaitsTasks` is set if some of it is not in a local volume. */
 export function earlierWriters(
   transitions: readonly Transition[],
 ): { readonly old: Service; readonly awaitsTasks: boolean }[] {

@@ -12,7 +12,7 @@ import { FatalError } from '../../../../shared/host/tasks/errors.ts';
 import { call } from '../../../../shared/host/docker/calls.ts';
 import type { HostInfo } from './host-inventory.ts';
 
-/** @throws FatalError for labels that are not valid, which an older leader stores unchecked */
+/** @throws FatalError for labels that are not valid, which a Docker Engine as leader stores unchecked */
 export function hostSettings({ labels }: ContainerSpec): Docker.HostConfig {
   for (const problem of hostLabelProblems(labels)) throw new FatalError(problem);
   const { privileged, pid, ipc, userns, cpuset, devices, requests } = hostAccessOf(labels);

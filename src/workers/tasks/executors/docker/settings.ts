@@ -143,7 +143,7 @@ function resources(requirements: ResourceRequirements | undefined): HostConfig {
   };
 }
 
-/** @throws FatalError for a label that is not valid, which an older leader stores unchecked */
+/** @throws FatalError for a label that is not valid, which a Docker Engine as leader stores unchecked */
 function cpuShares({ labels: own }: ContainerSpec): HostConfig {
   const problem = cpuSharesProblem(own);
   if (problem !== undefined) throw new FatalError(problem);

@@ -36,7 +36,7 @@ export const NODES = {
 const RECONNECT_WINDOW = {
   /** About what a handshake and a registration take a slow manager. */
   perNodeMs: 2.5,
-  /** Two windows fit into the time for which an older leader awaits a node. */
+  /** Two windows fit into the time for which a Docker Engine as leader awaits a node. */
   periodsMax: 2.5,
 } as const;
 

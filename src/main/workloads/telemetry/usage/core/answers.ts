@@ -17,7 +17,7 @@ export type NodeReport = {
 };
 
 export type HostReport = Omit<GetNodeDisksResponse, 'nowMs'> & {
-  /** How far the host's clock is at least ahead of this manager's; negative if behind. Undefined for an older node. */
+  /** How far the host's clock is at least ahead of this manager's; negative if behind. Undefined if the node has sent no time. */
   readonly aheadMs: number | undefined;
 };
 
