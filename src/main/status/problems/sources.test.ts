@@ -110,6 +110,7 @@ class Lab extends LeaderLab {
         plugins: [
           { type: 'Mesh', name: '7947' },
           { type: 'Runtime', name: 'docker' },
+          { type: 'Skein', name: '0.7.0' },
         ],
       },
     };
