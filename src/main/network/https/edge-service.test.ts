@@ -103,9 +103,11 @@ test('[EDG10] [AWAY9] only entry nodes get routes and keys, and a change sends o
   await store.update((tx) =>
     tx.tasks.create(Task.create({ id: 't', serviceId: 's', nodeId: 'engine', ...running })),
   );
-  const { table, certificates, backends } = await next();
-  assert.deepEqual([table, certificates], [undefined, undefined]);
-  assert.deepEqual(backends?.nodes, [{ id: 'engine', peer: '10.0.0.1:7948', engine: '10.0.0.1' }]);
+  const { table, certificates, backends, backendChanges } = await next();
+  assert.deepEqual([table, certificates, backends], [undefined, undefined, undefined]);
+  assert.deepEqual(backendChanges?.nodes, [
+    { id: 'engine', peer: '10.0.0.1:7948', engine: '10.0.0.1' },
+  ]);
 
   await store.update((tx) => {
     const { meta } = tx.nodes.get('entry') ?? assert.fail();

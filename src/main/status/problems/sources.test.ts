@@ -1,6 +1,7 @@
 /** The tracker, and the sources other than services, in virtual time. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { isLow } from '../../../shared/model/nodes/disk-space.ts';
 import { LOST_DOCKER_RULES_PLUGIN } from '../../../shared/model/nodes/engines.ts';
 import { millisOf } from '../../../shared/model/time.ts';
 import { Cluster, Network, Node, Service, Task } from '../../../shared/wire/gen/objects.ts';
@@ -14,7 +15,7 @@ import {
   PortConfigPublishMode,
   TaskState,
 } from '../../../shared/wire/gen/types.ts';
-import type { DiskUsage } from '../../../shared/wire/gen/usage.ts';
+import { type DiskUsage, LowDisk } from '../../../shared/wire/gen/usage.ts';
 import { VolumeSettings } from '../../../shared/wire/gen/volume_records.ts';
 import type { NamedVolume } from '../../../shared/wire/gen/volumes.ts';
 import type { Init } from '../../../shared/wire/runtime.ts';
@@ -49,13 +50,14 @@ class Lab extends LeaderLab {
   port: string | Error | undefined;
   refusingTasks = 0;
   readonly disks = new Map([['a', diskWith(50)]]);
-  /** What nodes report besides their disks; nothing for an older version. */
+  /** What nodes report besides their disks. */
   reports: Record<string, Partial<HostReport>> = {};
   wallAheadMs = 0;
   volumes: Init<NamedVolume>[] = [];
   diskCopies: Init<DiskCopy>[] = [];
   images: Init<StoredImage>[] = [];
   list: ProblemList | undefined;
+  readonly #lowDisks = new Map<string, LowDisk>();
 
   readonly tracker = startTracker({
     ...labContext(this),
@@ -68,7 +70,7 @@ class Lab extends LeaderLab {
           id,
           {
             disks,
-            lowDisks: [],
+            lowDisks: this.#lowDisksOf(id, disks),
             aheadMs: undefined,
             clockStepMs: 0,
             logLoss: undefined,
@@ -101,6 +103,17 @@ class Lab extends LeaderLab {
       return write(ListPortsResponse.encode(ListPortsResponse.create({ nodes })));
     },
   });
+
+  /** The node decides whether a disk is low. */
+  #lowDisksOf(nodeId: string, disks: readonly DiskUsage[]): LowDisk[] {
+    return disks.flatMap(({ kind, freeBytes, totalBytes }) => {
+      const key = `${nodeId}/${kind}`;
+      if (isLow(freeBytes / totalBytes, this.#lowDisks.has(key)))
+        return this.#lowDisks.getOrInsert(key, LowDisk.create({ kind, sinceMs: this.env.nowMs() }));
+      this.#lowDisks.delete(key);
+      return [];
+    });
+  }
 
   async withNode(node: Init<Node> = {}): Promise<this> {
     this.tracker.subscribe((list) => (this.list = list));
