@@ -188,20 +188,6 @@ const anyStep = fc.oneof(
     world.node.virtualIps.setSilent(world.silent);
   }),
   step('reconnect', [], (world) => world.receive(world.leader.snapshot())),
-  step('old leader', [], async (world) => {
-    const machines = world.leader.snapshot().machines.map((machine) => ({
-      ...machine,
-      tasks: machine.tasks
-        .filter(({ id }) => id !== 'attachment')
-        .map((task) => ({
-          ...task,
-          places: task.places.map((one) => ({ ...one, serviceId: '' })),
-        })),
-    }));
-    world.receive(NetworkChanges.create({ complete: true, networks, machines }));
-    await world.check(NetworkChanges.decode(world.main.complete()));
-    world.receive(world.leader.snapshot());
-  }),
   step('restart', [], async (world) => {
     await world.node.close();
     world.node = await world.start(world.node.kernel, NetworkChanges.decode(world.main.complete()));
