@@ -33,6 +33,11 @@ async function statusOf({ namespace }: Host, name: string): Promise<string> {
 const serves = (host: Host, name: string): Promise<boolean> =>
   until(`${host.name} serves ${name}`, WAIT_MS, async () => (await statusOf(host, name)) === '200');
 
+async function lookUp({ engine }: Host, service: string): Promise<string> {
+  const id = await engine.docker('ps', '-qf', `name=app_${service}`);
+  return engine.inside(id, 'sh', '-c', 'nslookup -type=a tasks.later || true');
+}
+
 longTest('a cluster of version 0.6', { skip: whyNoEngine() }, async (t) => {
   using undo = new Undo();
   const entry = oldVersion(VERSION_0_6, undo);
@@ -76,10 +81,6 @@ longTest('a cluster of version 0.6', { skip: whyNoEngine() }, async (t) => {
     assert.match(stderr, /h2/);
     assert.equal(code, 1);
     assert.equal(await statusOf(h2, 'later.test'), '404');
-    const lookUp = async (host: Host, service: string) => {
-      const id = await host.engine.docker('ps', '-qf', `name=app_${service}`);
-      return host.engine.inside(id, 'sh', '-c', 'nslookup -type=a tasks.later || true');
-    };
     assert.match(await lookUp(h1, 'later'), /^Name:/m);
     assert.doesNotMatch(await lookUp(h2, 'web'), /^Name:/m);
     const kept = (await hosts.containers()).filter((line) => !line.includes('app_later'));
