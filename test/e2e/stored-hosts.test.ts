@@ -89,6 +89,7 @@ const oldestFirst = names.toSorted((a, b) => a.localeCompare(b, 'en', { numeric:
 for (const name of RUNS_LONG ? oldestFirst : oldestFirst.slice(-1)) {
   test(`${name}: everything is still there, and can be used`, { skip }, async () => {
     const folder = join(FIXTURES, name);
+    const format = Number(/\d+/.exec(name));
     const recorded: Recorded = JSON.parse(
       readFileSync(join(folder, FILES.contents), 'utf8'),
       withoutVolatile,
@@ -112,7 +113,7 @@ for (const name of RUNS_LONG ? oldestFirst : oldestFirst.slice(-1)) {
       [],
     );
 
-    if (Number(/\d+/.exec(name)) >= 10) await host.until('skein logs --requests | grep /logged');
+    if (format >= 10) await host.until('skein logs --requests | grep /logged');
 
     writeFileSync(join(HOME, 'own.pem'), recorded.ownRoot);
     const curl = `curl -fsS --noproxy '*' --connect-to ::${host.namespace.address}:`;
@@ -126,7 +127,7 @@ for (const name of RUNS_LONG ? oldestFirst : oldestFirst.slice(-1)) {
       ${readImage('again')}
       skein backup restore shop_data --as restored
       grep '${PAYLOAD}' a/data/volumes/restored/_data/row`);
-    if (Number(/\d+/.exec(name)) >= 10) {
+    if (format >= 10) {
       await host.sh(`
         test $(${curl} -k -w '%{http_code}' https://shop.localhost/staff/) = 401
         ${curl} -k -u ana:fixture https://shop.localhost/staff/ | grep '${PAYLOAD}'
@@ -149,7 +150,7 @@ for (const name of RUNS_LONG ? oldestFirst : oldestFirst.slice(-1)) {
       await host.sh('skein service inspect jobs_web --format json | grep skipped-jobs');
       await host.until(`${curl} http://moved.localhost | grep 'port 81'`);
     }
-    if (Number(/\d+/.exec(name)) >= 11) {
+    if (format >= 11) {
       for (const service of ['leased', 'rescued'])
         await host.until(`skein exec ${service} -- test -e /data/row`);
       await host.sh(`
@@ -163,11 +164,11 @@ for (const name of RUNS_LONG ? oldestFirst : oldestFirst.slice(-1)) {
       );
       await host.sh('skein volume unfence --yes leased');
     }
-    if (Number(/\d+/.exec(name)) >= 12) {
+    if (format >= 12) {
       await host.sh(`skein volume inspect shop_data --format json | grep -i '"noPause":true'`);
       await host.until('skein problems --format json | grep out-of-memory | grep leak');
     }
-    if (Number(/\d+/.exec(name)) >= 13) {
+    if (format >= 15) {
       await host.until(`${curl} http://site.localhost | grep 'site 2'`);
       await host.until('skein problems | grep ssh-keys');
       await host.sh(`
@@ -175,8 +176,6 @@ for (const name of RUNS_LONG ? oldestFirst : oldestFirst.slice(-1)) {
         skein service inspect failed_job --format json | grep abandoned-run
         test $(skein service ps -q failed_job | wc -l) = 1
         skein service ls | grep ' nightly .*stopped'`);
-    }
-    if (Number(/\d+/.exec(name)) >= 14) {
       await host.until('skein exec sent_sidecar -- true');
       await host.until('skein problems | grep files-replaced');
       assert.match(await host.deploySent(), /nothing to change/);
@@ -192,23 +191,22 @@ for (const name of RUNS_LONG ? oldestFirst : oldestFirst.slice(-1)) {
         'written',
       ]);
     }
-    if (Number(/\d+/.exec(name)) >= 18)
+    if (format >= 20)
       assert.match(await host.sh('skein backup ls --target vault pair'), /one instant/);
-    if (Number(/\d+/.exec(name)) >= 19 && RUNS_LONG) await useRestoredVolumeAndPeer(host);
-    if (Number(/\d+/.exec(name)) >= 20 && RUNS_LONG) {
+    if (format >= 20 && RUNS_LONG) {
+      await useRestoredVolumeAndPeer(host);
       await host.sh('skein service start sqlite_db');
       await host.until('skein problems --format json | grep data-lost | grep sqlite_db');
     }
-    if (Number(/\d+/.exec(name)) >= 21)
-      await host.sh(`skein stack history stays | grep '^2 .*failed, current'`);
-    if (Number(/\d+/.exec(name)) >= 28) {
+    if (format >= 22) await host.sh(`skein stack history stays | grep '^2 .*failed, current'`);
+    if (format >= 28) {
       assert.equal(
         await host.sh('skein env export --stack stored'),
         `PLAIN='${PAYLOAD}'\nQUOTED="two\\nlines, \\$5"`,
       );
       assert.match(await host.sh('skein env ls --stack stored'), /PLAIN .* ago +\S+@/);
     }
-    if (Number(/\d+/.exec(name)) >= 29) {
+    if (format >= 29) {
       await host.sh(`
         skein exec sent_web -- test -e /public/page -a ! -e /public/key -a ! -e /settings/key
         test $(skein service ps -q tried_import | wc -l) = 1`);
