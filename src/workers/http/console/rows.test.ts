@@ -53,7 +53,7 @@ test('[CNS20] the cause of an outage comes before warnings, and those before min
     { code: 'image-copies', kind: 'service', name: 'db' },
     { code: 'crashing', kind: 'service', name: 'web' },
     { code: 'node-down', kind: 'node', name: 'spare' },
-    { code: 'unplaced', kind: 'service', name: 'db', downNodeIds: ['two'] },
+    { code: 'unplaced', kind: 'service', name: 'db', causedBy: 'node-down/node/two' },
     { code: 'node-down', kind: 'node', name: 'two' },
   ].map((each) =>
     Problem.create({ ...each, key: `${each.code}/${each.kind}/${each.name}`, objectId: each.name }),
