@@ -204,7 +204,7 @@ describe('service update', () => {
     await run('network:rm', ['near', 'far']);
   });
 
-  test('service update takes lists as create does, and files of variables', async () => {
+  test('service update adds to lists, and takes files of variables', async () => {
     await run('service:create', [
       '-d',
       '--name',
@@ -217,7 +217,7 @@ describe('service update', () => {
     ]);
     const file = join(directory, 'variables');
     await writeFile(file, 'B=2\nC=3\n');
-    const more = ['--env', 'C=4', '--cap-add', 'CHOWN', '--env-file', file];
+    const more = ['--env-add', 'C=4', '--cap-add', 'CHOWN', '--env-file', file];
     await run('service:update', ['-d', ...more, 'forms']);
     const { env, capabilityAdd } = containerOf(specOf('forms'));
     assert.deepEqual(env, ['A=1', 'B=2', 'C=4']);
