@@ -149,6 +149,9 @@ function generatedValues(seed: number): ReadonlyMap<string, string> {
   return new Map([...PIECES, ...texts].map((text, at) => [`V${at}`, text]));
 }
 
+const textOf = (values: ReadonlyMap<string, string>): string =>
+  envText(Array.from(values, ([name, value]) => ({ name, value })));
+
 const expanded = (entry: string): string => entry.replaceAll(LITERAL_BRACES, '{{');
 
 test('[ENV10] any text survives an import, a deploy and an export', async () => {
@@ -156,10 +159,10 @@ test('[ENV10] any text survives an import, a deploy and an export', async () => 
   for (let seed = 1; seed <= SEEDS / 50; seed += 1) {
     const values = generatedValues(seed);
     const stack = ['--stack', `text${seed}`];
-    await project.run('env:import', [...stack, '-'], new FakeTerminal({ input: envText(values) }));
+    await project.run('env:import', [...stack, '-'], new FakeTerminal({ input: textOf(values) }));
     assert.deepEqual(await readVariables(cluster, `text${seed}`), values, `seed ${seed}`);
     const { stdout } = await project.run('env:export', stack);
-    assert.equal(stdout, envText(values), `seed ${seed}`);
+    assert.equal(stdout, textOf(values), `seed ${seed}`);
 
     const names = [...values.keys()];
     const services = {
@@ -188,7 +191,7 @@ longTest(
   async () => {
     await using project = await openProject();
     const values = generatedValues(1);
-    await project.write('.env', envText(values));
+    await project.write('.env', textOf(values));
     await project.write(
       'compose.yaml',
       'name: shop\nservices: { web: { image: app, env_file: .env } }',

@@ -24,6 +24,7 @@ import {
   volumePolicies,
   volumeRecords,
 } from '../../src/main/workloads/volumes/stored.ts';
+import { VARIABLES_CODEC } from '../../src/main/workloads/variables/stored.ts';
 import { unpackArchive } from '../../src/shared/host/file-archive.ts';
 import { archivesOf } from '../../src/shared/model/data/sent-archives.ts';
 import { hasDetectedAddress } from '../../src/shared/model/networks/public-addresses.ts';
@@ -37,7 +38,6 @@ import {
 } from '../../src/shared/wire/gen/releases.ts';
 import { NetworkChanges, RouteChanges } from '../../src/shared/wire/gen/routes.ts';
 import { StoreSnapshot } from '../../src/shared/wire/gen/snapshot.ts';
-import { StoredVariables } from '../../src/shared/wire/gen/variables.ts';
 import type { DataPosition, VolumeRecord } from '../../src/shared/wire/gen/volume_records.ts';
 import type { Codec } from '../../src/shared/wire/runtime.ts';
 import { WAIT_MS } from '../../test/support/hosts.ts';
@@ -193,8 +193,13 @@ const EXPECTED = {
       ({ release }) => release.upgrades.length > 0,
     ),
   "a stack's variables": (stored) =>
-    internalSecrets(stored, 'variables', StoredVariables).some(
+    internalSecrets(stored, 'variables', VARIABLES_CODEC).some(
       ({ variables }) => variables.length === 2,
+    ),
+  "a variable's reference to a literal value with $": (stored) =>
+    internalSecrets(stored, 'variables', VARIABLES_CODEC).some(
+      ({ variables: [url, password] }) =>
+        url?.template.includes('${PASSWORD}') === true && password?.value === 'pa$$w$URL',
     ),
   'an undo right': (stored) =>
     internalSecrets(stored, 'stack-lock', StoredStackLock).some(

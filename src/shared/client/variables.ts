@@ -1,5 +1,6 @@
 /** The variables that the cluster stores for a stack. */
-import type { Variable } from '../wire/gen/variables.ts';
+import type { Definition } from '../model/variables.ts';
+import type { SetVariablesRequest, Variable } from '../wire/gen/variables.ts';
 import type { Cluster } from './cluster.ts';
 import { requireFeature } from './features.ts';
 
@@ -9,12 +10,28 @@ export async function listVariables(cluster: Cluster, stack: string): Promise<re
   return (await cluster.variables.ListVariables({ stack })).variables;
 }
 
-/** The values by name. Needs an admin or the stack's deployer. */
-export async function readVariables(
+/** With their values and templates. Needs an admin or the stack's deployer. */
+export async function getVariables(cluster: Cluster, stack: string): Promise<readonly Variable[]> {
+  await requireFeature(cluster, 'variables');
+  return (await cluster.variables.GetVariables({ stack })).variables;
+}
+
+/** The values by name. */
+export const readVariables = async (
   cluster: Cluster,
   stack: string,
-): Promise<ReadonlyMap<string, string>> {
-  await requireFeature(cluster, 'variables');
-  const { variables } = await cluster.variables.GetVariables({ stack });
-  return new Map(variables.map(({ name, value }) => [name, value]));
+): Promise<ReadonlyMap<string, string>> =>
+  new Map((await getVariables(cluster, stack)).map(({ name, value }) => [name, value]));
+
+export async function setVariables(
+  cluster: Cluster,
+  request: Omit<SetVariablesRequest, 'variables'> & { readonly variables: readonly Definition[] },
+): Promise<void> {
+  if (request.variables.some(({ template }) => template))
+    await requireFeature(cluster, 'variable-references', 'managers');
+  // An older manager may have been elected since that check. It refuses this value, instead of storing an empty one.
+  const variables = request.variables.map((each) =>
+    each.template ? { ...each, value: '\0' } : each,
+  );
+  await cluster.variables.SetVariables({ ...request, variables });
 }

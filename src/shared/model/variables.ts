@@ -1,16 +1,28 @@
 /** Which variables the cluster can store for a stack. */
 
-/** Of a stack's names, values and authors together. */
+/** A literal value, or a template: a text with Compose's `${NAME}` and `$$`, which refers to other variables. */
+export type Definition = {
+  readonly name: string;
+  readonly value: string;
+  readonly template?: string;
+};
+
+export const isSameDefinition = (a: Definition, b: Definition | undefined): boolean =>
+  a.template ? a.template === b?.template : !b?.template && a.value === b?.value;
+
+/** Of a stack's names, values and authors together, and also of its expanded values. */
 export const VARIABLES_BYTES_MAX: number = 256 * 1024;
 
 /** These select the stack and its files, so they are needed before the cluster is known. */
 export const isComposeSetting = (name: string): boolean => name.startsWith('COMPOSE_');
 
 /** Why the variable cannot be stored. An invalid name is not quoted, because it may contain a value. */
-export function variableProblem(name: string, value: string): string | undefined {
+export function variableProblem({ name, value, template }: Definition): string | undefined {
   if (!/^(?!#)[^\s=\p{C}]+$/u.test(name))
     return 'a name must not be empty, begin with #, or contain =, spaces or control characters';
   if (isComposeSetting(name))
     return `${name} is a setting of Compose; keep it in .env or in the shell`;
-  return value.includes('\0') ? `the value of ${name} contains a NUL character` : undefined;
+  return (template || value).includes('\0')
+    ? `the value of ${name} contains a NUL character`
+    : undefined;
 }

@@ -316,6 +316,11 @@ export class Outside {
       this.refuseDotEnv(file.path);
       return this.#parse(file, place, scope);
     }
+    if (file.isRaw) {
+      throw new SyntaxProblem(
+        'cannot read .env with "format: raw": the stored variables replace it; store them with "skein env import --format raw", and remove the format here',
+      );
+    }
     const values = this.#stored.all(this.#around.envFiles ? this.#ownDotEnv() : new Map());
     for (const value of values.values())
       this.budget.spend(place, { values: 1, text: value.length });

@@ -1,11 +1,14 @@
 /** What the commands of `skein env` share: their stack, and storing values. */
-import { readVariables } from '../../../shared/client/variables.ts';
+import { getVariables, setVariables } from '../../../shared/client/variables.ts';
 import { stackNameProblem } from '../../../shared/model/stack-names.ts';
+import { type Definition, isSameDefinition } from '../../../shared/model/variables.ts';
+import { afterStoring } from '../../../shared/stack/variable-references.ts';
 import { CommandError, ExitCode } from '../command-error.ts';
 import { confirm } from '../confirm.ts';
 import { withCluster } from '../connection.ts';
 import { stackFlag } from '../flags/arguments.ts';
 import { localAuthor } from '../local-author.ts';
+import { namesText } from '../present/plan.ts';
 import { type ProjectFlags, projectFlags } from '../project.ts';
 import { ProjectCommand, type StackSelection } from './project-command.ts';
 
@@ -13,6 +16,18 @@ export const variablesFlags = { ...projectFlags, stack: stackFlag };
 
 export const variablesText = (count: number): string =>
   count === 1 ? '1 variable' : `${count} variables`;
+
+/** A sentence about the variables whose values change through their references; empty if there are none. */
+export function followersText(before: readonly Definition[], after: readonly Definition[]): string {
+  const old = new Map(before.map((each) => [each.name, each]));
+  const names = after
+    .filter(
+      (each) =>
+        isSameDefinition(each, old.get(each.name)) && each.value !== old.get(each.name)?.value,
+    )
+    .map(({ name }) => name);
+  return names.length === 0 ? '' : `Through references, this also changes ${namesText(names)}. `;
+}
 
 export abstract class VariablesCommand extends ProjectCommand {
   /** The cluster is the one to which these files would deploy the stack. */
@@ -25,32 +40,46 @@ export abstract class VariablesCommand extends ProjectCommand {
     return selection;
   }
 
-  /** Asks before it replaces a value. Only the changed names are sent, so that others may change the rest meanwhile. */
-  protected async store(
+  /**
+   * Asks before it replaces a value. Only the changed names are sent, so that others may change the rest meanwhile.
+   *
+   * @returns the names of the stack's other variables
+   */
+  protected store(
     { stack, socket, project }: StackSelection,
-    values: ReadonlyMap<string, string>,
+    definitions: readonly Definition[],
     flags: { readonly yes: boolean },
-  ): Promise<void> {
-    await withCluster(socket, async (cluster) => {
-      const stored = await readVariables(cluster, stack);
-      const variables = Array.from(values, ([name, value]) => ({ name, value })).filter(
-        ({ name, value }) => stored.get(name) !== value,
+  ): Promise<readonly string[]> {
+    return withCluster(socket, async (cluster) => {
+      const before = await getVariables(cluster, stack);
+      const stored = new Map(before.map((each) => [each.name, each]));
+      const given = new Set(definitions.map(({ name }) => name));
+      const others = before.filter(({ name }) => !given.has(name));
+      const kept = others.map(({ name }) => name);
+      const variables = definitions.filter(
+        (each) => !isSameDefinition(each, stored.get(each.name)),
       );
-      if (variables.length === 0)
-        return this.print(`Stack ${stack} already has these values; nothing to change`);
+      if (variables.length === 0) {
+        this.print(`Stack ${stack} already has these values; nothing to change`);
+        return kept;
+      }
+      const followers = followersText(before, afterStoring(stack, [...others, ...definitions]));
       const names = variables.map(({ name }) => name);
       const replaces = names.filter((name) => stored.has(name));
       if (replaces.length > 0) {
-        const consequence = `This replaces ${replaces.join(', ')} of stack ${stack}. The cluster keeps no earlier values.`;
+        const consequence = `This replaces ${replaces.join(', ')} of stack ${stack}. ${followers}The cluster keeps no earlier values.`;
         await confirm(flags, consequence);
       }
-      await cluster.variables.SetVariables({ stack, variables, replaces, author: localAuthor() });
+      await setVariables(cluster, { stack, variables, replaces, author: localAuthor() });
       this.print(`Stored ${variablesText(names.length)} for stack ${stack}: ${names.join(', ')}`);
       const next =
         project?.usesStoredVariables === false
           ? 'Deploys use stored variables once the Compose file has "x-skein: { variables: cluster }".'
           : 'The next deploy applies the change.';
-      this.terminal.err(`${next} A new value is in no backup until the cluster's next one.\n`);
+      this.terminal.err(
+        `${followers}${next} A new value is in no backup until the cluster's next one.\n`,
+      );
+      return kept;
     });
   }
 }

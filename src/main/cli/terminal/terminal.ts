@@ -91,21 +91,6 @@ export async function ask(question: string, signal?: AbortSignal): Promise<strin
   ]);
 }
 
-/** Like `ask`, but does not show what is typed. The lines of a paste are one answer. */
-export async function askHidden(question: string): Promise<string> {
-  using lines = createInterface({ input: process.stdin, terminal: true, historySize: 0 });
-  process.stderr.write(harmless(question));
-  const typed: string[] = [];
-  await new Promise<void>((resolve) => {
-    lines.once('close', resolve).on('line', (line) => {
-      typed.push(line);
-      setImmediate(resolve);
-    });
-  });
-  process.stderr.write('\n');
-  return typed.length === 0 ? '' : [...typed, lines.line || []].flat().join('\n');
-}
-
 const CODES = { red: 31, green: 32, yellow: 33, cyan: 36, dim: 2, bold: 1 } as const;
 
 /** The text in a colour, where there are colours. */

@@ -1,23 +1,35 @@
 /** The commands of `skein env`. */
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
+import { FEATURE_NAMES } from '../../../shared/model/features.ts';
 import { VARIABLES_BYTES_MAX } from '../../../shared/model/variables.ts';
-import { FakeTerminal, openControlSocket } from '../../cli/testing/control-socket.ts';
+import { expanded } from '../../../shared/stack/variable-references.ts';
+import { ManagerFeatures } from '../../../shared/wire/gen/operations.ts';
+import { StoredVariables } from '../../../shared/wire/gen/variables.ts';
+import { connect } from '../../api.ts';
+import {
+  type ControlSocketOptions,
+  FakeTerminal,
+  openControlSocket,
+} from '../../cli/testing/control-socket.ts';
 import { variablesOf } from '../../workloads/variables/stored.ts';
 import { openProject } from '../testing/stack-project.ts';
 
-async function open(t: TestContext) {
+async function open(t: TestContext, options?: ControlSocketOptions) {
   const undo = new AsyncDisposableStack();
   t.after(() => undo.disposeAsync());
-  const { path, store } = undo.use(await openControlSocket());
+  const { path, store } = undo.use(await openControlSocket(options));
   const project = undo.use(await openProject(path));
   const env = (verb: 'import' | 'set' | 'rm' | 'ls' | 'export', words: string[], input = '') =>
     project.run(`env:${verb}`, ['--stack', 'shop', ...words], new FakeTerminal({ input }));
   const stored = (stack = 'shop') =>
     Object.fromEntries(
-      store.view((view) => variablesOf(view, stack)).map(({ name, value }) => [name, value]),
+      expanded(
+        stack,
+        store.view((view) => variablesOf(view, stack)),
+      ).map(({ name, value }) => [name, value]),
     );
-  return { ...project, env, stored };
+  return { ...project, socket: path, store, env, stored };
 }
 
 test('[ENV6] a file as people save it gives the values that Compose reads', async (t) => {
@@ -28,13 +40,12 @@ test('[ENV6] a file as people save it gives the values that Compose reads', asyn
     'B="${A}\\ttwo"',
     "C='$A #",
     "'",
-    'D=cut$UNSET_IN_THIS_TEST',
+    'D=cut${UNSET_IN_THIS_TEST:-}',
     'EMPTY=',
   ];
   const { stdout, stderr } = await env('import', [await write('saved.env', lines.join('\r\n'))]);
   assert.deepEqual(stored(), { A: 'one', B: 'one\ttwo', C: '$A #\n', D: 'cut', EMPTY: '' });
   assert.equal(stdout, 'Stored 5 variables for stack shop: A, B, C, D, EMPTY\n');
-  assert.match(stderr, /saved.env:6:1: the variable UNSET_IN_THIS_TEST is not set/);
   assert.match(stderr, /not stored, .*env_file.*: COMPOSE_PROFILES/);
   assert.equal((await env('ls', ['-q'])).stdout, 'A\nB\nC\nD\nEMPTY\n');
 });
@@ -81,7 +92,8 @@ test('[ENV8] replacing and deleting ask first, and removing the stack deletes no
   await assert.rejects(env('rm', ['A']), /This deletes A of stack shop/);
   await assert.rejects(env('rm', ['--yes', 'A', 'C']), /cannot delete C/);
   await deploy('services: { web: { image: app } }', '--detach', 'shop');
-  await run('stack:rm', ['--volumes', '--yes', 'shop']);
+  const { stderr } = await run('stack:rm', ['--volumes', '--yes', 'shop']);
+  assert.match(stderr, /the stored variables of stack shop stay, because a restore needs them/);
   assert.deepEqual(stored(), { A: '1', B: '2' });
   await env('import', ['--yes', '-'], 'B=3\nC=4');
   await env('rm', ['--yes', 'C']);
@@ -95,4 +107,129 @@ test('[ENV5] past the size limit nothing changes', async (t) => {
   await assert.rejects(env('import', ['-'], `SMALL=1\nB=${half}`), /the limit of 256KiB/);
   await assert.rejects(env('set', ['B'], half.repeat(3)), /the limit of 256KiB/);
   assert.deepEqual(Object.keys(stored()), ['A']);
+});
+
+const YES = ['--yes', '-'];
+
+test('[ENV21] references follow, and the commands name the values that change with them', async (t) => {
+  const { env, stored } = await open(t);
+  await env('import', YES, 'URL=${HOST}:${PORT:-80}/${COMPOSE_PROJECT_NAME}\nHOST=a\nPORT=1');
+  await assert.rejects(env('set', ['HOST'], 'b'), /replaces HOST .* this also changes URL\./);
+  await env('set', ['--yes', 'HOST'], '$PORT');
+  assert.match((await env('rm', ['--yes', 'PORT'])).stderr, /this also changes URL\./);
+  assert.deepEqual(stored(), { HOST: '$PORT', URL: '$PORT:80/shop' });
+  const { stderr } = await env('import', YES, 'OTHER=$HOST');
+  assert.match(stderr, /stdin lacks these stored variables, which stay: HOST, URL\./);
+  // The same value as a literal is a change, because it no longer follows.
+  await env('set', ['--yes', 'OTHER'], '$PORT');
+  await env('set', ['--yes', 'HOST'], 'c');
+  assert.deepEqual(stored(), { HOST: 'c', OTHER: '$PORT', URL: 'c:80/shop' });
+});
+
+test('[ENV6] a name that is not stored is taken from earlier lines', async (t) => {
+  const { env } = await open(t);
+  const lines = 'COMPOSE_PROFILES=dev\nB=b\nA=$B\nA=${A}/$$/${COMPOSE_PROFILES}\nC=${C:-c}';
+  await env('import', YES, lines);
+  assert.equal((await env('export', [])).stdout, 'B=b\nA=${B}/$$/dev\nC=c\n');
+  for (const text of ['A=$B\nA=${A:-x}', 'A=}\nA=${D:-$A}'])
+    await assert.rejects(env('import', YES, text), /stdin:2:1: cannot join A with the earlier/);
+});
+
+const refuses = (change: Promise<unknown>, message: RegExp) =>
+  assert.rejects(
+    change,
+    ({ message: text }: Error) => message.test(text) && !text.includes('hunter2'),
+  );
+
+test('[ENV23] a change that breaks a reference is refused, without a part of a value', async (t) => {
+  const { env, socket, stored } = await open(t);
+  await env('import', YES, 'HOST=hunter2\nURL=db://${HOST:?hunter2}');
+  const before = stored();
+  for (const [text, message] of [
+    ['PW=a$hunter2', /PW refers to a variable that has no value/],
+    ['PW="a${hunter2:?hunter2}"', /PW refers to a variable that has no value/],
+    ['PW=$PATH', /your shell is not read/],
+    ['PW=hunter2$PW', /PW refers to a variable that no earlier line sets/],
+    ['PW=a${hunter2', /no closing brace/],
+    ['A=1\nhunter2', /stdin:2:1: a line has no "="/],
+    ['HOST=', /URL refers to a variable that has no value/],
+    ['HOST=hunter2$URL', /the references of \w+ lead back to it/],
+  ] as const)
+    await refuses(env('import', YES, text), message);
+  await refuses(env('rm', ['--yes', 'HOST']), /cannot delete HOST .* Change or delete URL too/);
+  // The manager decides, because an older client checks nothing.
+  using cluster = connect(socket);
+  await refuses(cluster.variables.RemoveVariables({ stack: 'shop', names: ['HOST'] }), /URL would/);
+  const variables = [{ name: 'HOST', value: '' }];
+  await refuses(
+    cluster.variables.SetVariables({ stack: 'shop', variables, replaces: ['HOST'] }),
+    /URL refers/,
+  );
+  assert.deepEqual(stored(), before);
+  await env('rm', ['--yes', 'HOST', 'URL']);
+});
+
+const repeated = (count: number, line: (at: number) => string): string =>
+  Array.from({ length: count }, (_, at) => `${line(at)}\n`).join('');
+
+test('[ENV5] references that expand too far are refused', async (t) => {
+  const { env, stored } = await open(t);
+  for (const text of [
+    `V0=x\n${repeated(80, (at) => `V${at + 1}=$V${at}$V${at}`)}`,
+    `A=x\n${repeated(80, () => 'A=$A$A')}`,
+    `A=${'x'.repeat(100_000)}\nB=${'$A'.repeat(50_000)}`,
+  ])
+    await assert.rejects(env('import', YES, text), /the limit of 256KiB/);
+  const chain = `${repeated(5000, (at) => `V${at}=$V${at + 1}`)}V5000=x`;
+  await assert.rejects(env('import', YES, chain), /a chain of more than 30 references/);
+  assert.deepEqual(stored(), {});
+});
+
+test('[ENV24] the formats raw and json keep every character', async (t) => {
+  const { env, stored } = await open(t);
+  const values = { A: 'Xk7$mQ2p', B: 'a9$$Lw #c ', C: '"${A}\\n\'', D: '' };
+  const lines = Object.entries(values).map((pair) => pair.join('='));
+  await env('import', ['--format=raw', '-'], `# note\n${lines.join('\r\n')}\r\n`);
+  assert.deepEqual(stored(), values);
+  const json = JSON.stringify({ ...values, D: 'two\r\nlines\n' }).replace('{', '{"E":1.10,');
+  await env('import', ['--format=json', ...YES], json);
+  assert.deepEqual(stored(), { ...values, D: 'two\r\nlines\n', E: '1.10' });
+  for (const [format, text] of [
+    ['raw', 'KEY=-----BEGIN\nhunter2\n'],
+    ['json', 'A=hunter2'],
+    ['json', '{"A":{"B":"hunter2"}}'],
+    ['json', '["hunter2"]'],
+  ])
+    await assert.rejects(
+      env('import', [`--format=${format}`, ...YES], text),
+      /^(?![^]*hunter2).*stdin is invalid/,
+    );
+});
+
+test('[ENV25] an older manager neither gets a reference nor can read one', async (t) => {
+  const { env, store, socket } = await open(t);
+  const decoded = () => {
+    const secret = store.view((view) => view.secrets.byNamePrefix('com.skein.variables/'))[0];
+    return StoredVariables.decode(secret?.spec.data ?? assert.fail());
+  };
+  await env('import', YES, "A='$B'\nB=$A");
+  assert.throws(decoded, /invalid tag/);
+  using cluster = connect(socket);
+  const { variables } = await cluster.variables.ListVariables({ stack: 'shop' });
+  assert.deepEqual(
+    variables.map(({ value, template }) => value + template),
+    ['', ''],
+  );
+  await env('rm', ['--yes', 'B']);
+  assert.equal(decoded().variables[0]?.value, '$B');
+
+  const features = FEATURE_NAMES.filter((name) => name !== 'variable-references');
+  const managers = [
+    ManagerFeatures.create({ name: 'new', leader: true, features: FEATURE_NAMES }),
+    ManagerFeatures.create({ name: 'old', features }),
+  ];
+  const mixed = await open(t, { operations: { ListFeatures: () => ({ managers }) } });
+  await assert.rejects(mixed.env('import', YES, 'A=1\nB=$A'), /manager old runs an older version/);
+  await mixed.env('import', YES, "A=1\nB='$A'");
+  assert.deepEqual(mixed.stored(), { A: '1', B: '$A' });
 });

@@ -1,6 +1,8 @@
 /** `skein env rm`. */
-import { listVariables } from '../../../shared/client/variables.ts';
+import { getVariables } from '../../../shared/client/variables.ts';
+import { afterRemoving } from '../../../shared/stack/variable-references.ts';
 import {
+  followersText,
   VariablesCommand,
   variablesFlags,
   variablesText,
@@ -23,7 +25,7 @@ export class EnvRmCommand extends VariablesCommand {
     if (names.length === 0) throw new CommandError('specify a variable', ExitCode.USAGE);
     const { stack, socket } = await this.selectVariables(flags);
     await withCluster(socket, async (cluster) => {
-      const stored = await listVariables(cluster, stack);
+      const stored = await getVariables(cluster, stack);
       const unknown = names.find((name) => stored.every((each) => each.name !== name));
       if (unknown !== undefined) {
         throw new CommandError(
@@ -31,9 +33,14 @@ export class EnvRmCommand extends VariablesCommand {
         );
       }
       const list = names.join(', ');
-      await confirm(flags, `This deletes ${list} of stack ${stack}. The cluster keeps no copy.`);
+      const followers = followersText(stored, afterRemoving(stack, stored, names));
+      await confirm(
+        flags,
+        `This deletes ${list} of stack ${stack}. ${followers}The cluster keeps no copy.`,
+      );
       await cluster.variables.RemoveVariables({ stack, names });
       this.print(`Deleted ${variablesText(names.length)} of stack ${stack}: ${list}`);
+      if (followers !== '') this.terminal.err(`${followers.trim()}\n`);
     });
   }
 }

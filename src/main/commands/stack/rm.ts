@@ -3,6 +3,7 @@ import { Flags } from '@oclif/core';
 import { ClientCommand } from '../../cli/base-commands/client-command.ts';
 import { eachReference } from '../../cli/base-commands/each-reference.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
+import { ifOffered } from '../../../shared/client/consequences/check.ts';
 import {
   planDataRemoval,
   removeStack,
@@ -28,7 +29,7 @@ export class StackRmCommand extends ClientCommand {
   static override description =
     'Stops each service before those in its depends_on, and waits until the tasks have ended. Named volumes stay on the nodes, as do anonymous volumes with the data of a Compose service. Other anonymous volumes are deleted, and so are the releases. ' +
     "With --volumes, the stack's own volumes are deleted too, with their standby copies and set-aside data. External volumes, volumes that other services use, " +
-    'bind-mounted directories and backups stay. Only what the command lists is deleted. If a node that may have some of the data is down, the command fails and can be repeated.';
+    'bind-mounted directories, stored variables and backups stay. Only what the command lists is deleted. If a node that may have some of the data is down, the command fails and can be repeated.';
   static override usage = 'stack rm [FLAGS] STACK...';
   static override examples = [
     '<%= config.bin %> <%= command.id %> shop',
@@ -93,6 +94,11 @@ export class StackRmCommand extends ClientCommand {
     // A repeated command must succeed when a returning node has deleted the last copies.
     if (!wasFound && plan.volumes.length + left.length === 0)
       this.#note(`stack ${stack} has no services or volumes to remove; check the name`);
+    const listed = () => ifOffered(cluster.variables.ListVariables({ stack }));
+    if ((await resuming(cluster, listed, {}))?.variables.length)
+      this.#note(
+        `the stored variables of stack ${stack} stay, because a restore needs them. List them with "skein env ls --stack ${stack}", and delete them with "skein env rm"`,
+      );
     if (left.length === 0) return;
     throw new CommandError([
       `cannot delete all data of stack ${stack}. Its services are removed, and this is left:`,

@@ -26,6 +26,15 @@ const ESCAPES: Readonly<Record<string, string>> = {
 
 export type Lookup = (name: string) => string | undefined;
 
+type EnvFile = { readonly file: string; readonly problems: Problem[] };
+
+export type Setting = {
+  readonly name: string;
+  /** The value as written, without its quotes. Undefined for a name alone. */
+  readonly text: string | undefined;
+  readonly quote?: string | undefined;
+};
+
 /**
  * @param variablesAt the variables for a line, given those that earlier lines have set. They are used for
  * `${NAME}` in values and for names without a value.
@@ -36,43 +45,59 @@ export function variablesOf(
   text: string,
   variablesAt: (place: SourcePosition, earlier: Lookup) => Variables,
   {
-    file,
-    problems,
     onValue,
-  }: {
-    readonly file: string;
-    readonly problems: Problem[];
+    ...source
+  }: EnvFile & {
     readonly onValue?: (name: string, value: string, place: SourcePosition) => void;
   },
 ): ReadonlyMap<string, string> {
   const found = new Map<string, string>();
+  eachSetting(text, source, (setting, place) => {
+    const variables = variablesAt(place, (name) => found.get(name));
+    const template = templateOf(setting, variables.hasShortForm);
+    const value =
+      template === undefined ? variables.valueOf(setting.name) : interpolated(template, variables);
+    if (value === undefined) return;
+    found.set(setting.name, value);
+    onValue?.(setting.name, value, place);
+  });
+  return found;
+}
+
+/** @param use may throw a SyntaxProblem, which becomes a problem of the setting's line */
+export function eachSetting(
+  text: string,
+  { file, problems }: EnvFile,
+  use: (setting: Setting, place: SourcePosition) => void,
+): void {
   let rest = text.replaceAll('\r\n', '\n');
   let line = 1;
   for (;;) {
     const start = rest.search(/\S/);
-    if (start === -1) return found;
+    if (start === -1) return;
     line += lineEnds(rest.slice(0, start));
     rest = rest.slice(start);
     const place = { file, line, column: 1 };
     let length = rest.search(/\n|$/);
     try {
-      const setting = settingAt(
-        rest,
-        variablesAt(place, (name) => found.get(name)),
-      );
-      if (setting?.value !== undefined) {
-        found.set(setting.name, setting.value);
-        onValue?.(setting.name, setting.value, place);
-      }
+      const setting = settingAt(rest);
       length = setting?.length ?? length;
+      if (setting !== undefined) use(setting, place);
     } catch (error) {
       if (!(error instanceof SyntaxProblem)) throw error;
       problems.push({ ...place, text: error.message });
-      if (problems.length > PROBLEMS_MAX) return found;
+      if (problems.length > PROBLEMS_MAX) return;
     }
     line += lineEnds(rest.slice(0, length));
     rest = rest.slice(length);
   }
+}
+
+/** The text to interpolate for a setting's value. Its quotes and backslashes have had their effect. */
+export function templateOf({ text, quote }: Setting, hasShortForm: boolean): string | undefined {
+  if (text === undefined || quote === undefined) return text;
+  if (quote === '"') return unescaped(text, hasShortForm);
+  return text.replaceAll("\\'", "'").replaceAll(hasShortForm ? /\$/g : /\$(?=\{)/g, '$$$$');
 }
 
 /** `NAME=VALUE` on a line, with everything after the sign as written. A name alone is looked up. */
@@ -92,39 +117,35 @@ function lineEnds(text: string): number {
   return count;
 }
 
-type Setting = {
-  readonly name: string;
-  readonly value: string | undefined;
-  /** Of its text. */
-  readonly length: number;
-};
+/** With the length of its text in the file. */
+type Scanned = Setting & { readonly length: number };
 
 /** Undefined for a comment. */
-function settingAt(text: string, variables: Variables): Setting | undefined {
+function settingAt(text: string): Scanned | undefined {
   if (text.startsWith('#')) return undefined;
   const prefix = /^export[^\S\n]+(?![=:])/.exec(text)?.[0].length ?? 0;
   const rest = text.slice(prefix);
   const alone = ALONE.exec(rest);
   if (alone !== null) {
     const [all, name = ''] = alone;
-    return { name, value: variables.valueOf(name), length: prefix + all.length };
+    return { name, text: undefined, length: prefix + all.length };
   }
   const match = NAMES.map((pattern) => pattern.exec(rest)).find((found) => found !== null);
   // The line may hold a password.
   if (match === undefined)
     throw new SyntaxProblem('this line is not an environment variable; use NAME=VALUE');
   const [all, name = ''] = match;
-  const { value, length } = valueAt(rest.slice(all.length), name, variables);
-  return { name, value, length: prefix + all.length + length };
+  const value = valueAt(rest.slice(all.length), name);
+  return { ...value, length: prefix + all.length + value.length };
 }
 
-function valueAt(text: string, name: string, variables: Variables): Omit<Setting, 'name'> {
+function valueAt(text: string, name: string): Scanned {
   const [opening, quote] = /^[^\S\n]*(['"])/.exec(text) ?? [];
   if (opening === undefined) {
     const line = text.split('\n', 1)[0] ?? '';
     const comment = line.search(/\s#/);
     const value = (comment === -1 ? line : line.slice(0, comment)).trim();
-    return { value: interpolated(value, variables), length: line.length };
+    return { name, text: value, length: line.length };
   }
   let close = opening.length;
   while (close < text.length && text[close] !== quote) close += text[close] === '\\' ? 2 : 1;
@@ -137,15 +158,11 @@ function valueAt(text: string, name: string, variables: Variables): Omit<Setting
         : `${name}: unexpected text after the closing quote; quote the whole value`,
     );
   }
-  const value =
-    quote === '"'
-      ? interpolated(unescaped(inside, variables), variables)
-      : inside.replaceAll("\\'", "'");
-  return { value, length: close + 1 + end[0].length };
+  return { name, text: inside, quote, length: close + 1 + end[0].length };
 }
 
 /** What backslashes mean between double quotes; before a dollar sign they keep it from being a variable. */
-function unescaped(text: string, { hasShortForm }: Variables): string {
+function unescaped(text: string, hasShortForm: boolean): string {
   return text.replace(/\\(?:0([0-7]{1,3})|\$(\{?)|([^]))/g, (all, octal, brace, letter) => {
     if (octal !== undefined) return String.fromCharCode(Number.parseInt(octal, 8));
     if (letter !== undefined) return ESCAPES[letter] ?? all;

@@ -1,4 +1,5 @@
 /** Writes a file of variables from which Compose reads exactly these values. */
+import type { Definition } from '../../model/variables.ts';
 
 const ESCAPES: Readonly<Record<string, string>> = { '\n': 'n', '\r': 'r', '\t': 't' };
 
@@ -14,5 +15,15 @@ function quoted(value: string): string {
   return `"${value.replaceAll(/[\\"$]|[\p{Cc}&&\p{ASCII}]/gv, escaped)}"`;
 }
 
-export const envText = (values: ReadonlyMap<string, string>): string =>
-  Array.from(values, ([name, value]) => `${name}=${quoted(value)}\n`).join('');
+const quotedTemplate = (template: string): string =>
+  /^[\w./:@,+=?&${}-]*$/.test(template)
+    ? template
+    : `"${template.replaceAll(/[\\"]|[\p{Cc}&&\p{ASCII}]/gv, escaped)}"`;
+
+export const envText = (variables: readonly Definition[]): string =>
+  variables
+    .map(
+      ({ name, value, template }) =>
+        `${name}=${template ? quotedTemplate(template) : quoted(value)}\n`,
+    )
+    .join('');

@@ -26,31 +26,39 @@ export type Variables = {
 const SHORT = /\$(?:(?<dollar>\$)|(?<name>[A-Za-z_]\w*)|(?=\{))/y;
 const BRACES_ONLY = /\$(?:(?<dollar>\$)(?=\{)|(?=\{))/y;
 
-/** @throws SyntaxProblem for what is no variable, and for a required one that is not set */
-export function interpolated(text: string, variables: Variables): string {
-  let [result, at] = ['', 0];
-  for (;;) {
-    const dollar = text.indexOf('$', at);
-    if (dollar === -1) return result + text.slice(at);
-    result += text.slice(at, dollar);
-    const pattern = variables.hasShortForm ? SHORT : BRACES_ONLY;
+/** `${NAME}`, or with `other`, which applies when it is not set (`-`, `?`), is set (`+`) or, with a colon, is empty. */
+export type Reference = {
+  readonly name: string;
+  readonly colon: string;
+  readonly sign: string;
+  readonly other: string;
+};
+
+/** The literal pieces of a text, and its variables. @throws SyntaxProblem for what is no variable */
+export function* partsOf(text: string, hasShortForm: boolean): Iterable<string | Reference> {
+  const pattern = hasShortForm ? SHORT : BRACES_ONLY;
+  let at = 0;
+  for (let dollar = text.indexOf('$'); dollar !== -1; dollar = text.indexOf('$', at)) {
+    yield text.slice(at, dollar);
     pattern.lastIndex = dollar;
     const match = pattern.exec(text);
-    if (match === null) {
-      result += '$';
-      at = dollar + 1;
-    } else if (match.groups?.['dollar'] !== undefined) {
-      result += '$';
-      at = dollar + 2;
-    } else if (match.groups?.['name'] !== undefined) {
-      result += valueOf(match.groups['name'], variables);
-      at = dollar + match[0].length;
-    } else {
-      const end = closingBrace(text, dollar);
-      result += valueOf(text.slice(dollar + 2, end), variables);
-      at = end + 1;
+    at = dollar + (match?.[0].length ?? 1);
+    if (match === null || match.groups?.['dollar'] !== undefined) yield '$';
+    else if (match.groups?.['name'] !== undefined) yield referenceOf(match.groups['name']);
+    else {
+      at = closingBrace(text, dollar) + 1;
+      yield referenceOf(text.slice(dollar + 2, at - 1));
     }
   }
+  yield text.slice(at);
+}
+
+/** @throws SyntaxProblem for what is no variable, and for a required one that is not set */
+export function interpolated(text: string, variables: Variables): string {
+  let result = '';
+  for (const part of partsOf(text, variables.hasShortForm))
+    result += typeof part === 'string' ? part : valueOf(part, variables);
+  return result;
 }
 
 /** These do not quote the text, which may be part of a password. */
@@ -82,16 +90,19 @@ function closingBrace(text: string, start: number): number {
   throw new SyntaxProblem(NOT_CLOSED);
 }
 
-/** `NAME`, or with what follows when it is not set (`-`, `?`), is set (`+`) or, with a colon, is empty. */
-function valueOf(inside: string, variables: Variables): string {
+function referenceOf(inside: string): Reference {
   const match = /^(?<name>[A-Za-z_]\w*)(?:(?<colon>:?)(?<sign>[-?+])(?<other>[^]*))?$/.exec(inside);
-  const { name = '', colon, sign, other = '' } = match?.groups ?? {};
   if (match === null) throw new SyntaxProblem(NOT_VARIABLE);
+  const { name = '', colon = '', sign = '', other = '' } = match.groups ?? {};
+  return { name, colon, sign, other };
+}
+
+function valueOf({ name, colon, sign, other }: Reference, variables: Variables): string {
   const value = variables.valueOf(name);
   // An empty value, or the default itself, is not missed later.
   if (value && (sign !== '-' || value !== other)) variables.onUse?.(name);
   if (value === undefined && (sign !== '-' || other === '')) variables.onUse?.(name, '');
-  if (sign === undefined) return value ?? variables.missing(name);
+  if (sign === '') return value ?? variables.missing(name);
   const isThere = value !== undefined && (colon === '' || value !== '');
   if (value === undefined && (sign === '+' || other === '')) variables.onOmitted?.(name);
   if (sign === '+') return isThere ? interpolated(other, variables) : '';

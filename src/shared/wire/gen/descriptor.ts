@@ -3897,6 +3897,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['value', 'value', 2, 'string', 'optional'],
     ['changed_at', 'changedAt', 3, 'google.protobuf.Timestamp', 'optional'],
     ['author', 'author', 4, 'string', 'optional'],
+    ['template', 'template', 5, 'string', 'optional'],
   ],
   'skein.v1.StoredVariables': [
     ['stack', 'stack', 1, 'string', 'optional'],

@@ -14,9 +14,10 @@ export type Variable = {
   readonly value: string;
   readonly changedAt: Timestamp | undefined;
   readonly author: string;
+  readonly template: string;
 };
 
-const KNOWN_Variable: ReadonlySet<number> = new Set([1, 2, 3, 4]);
+const KNOWN_Variable: ReadonlySet<number> = new Set([1, 2, 3, 4, 5]);
 export const Variable: Codec<Variable> = {
   name: 'skein.v1.Variable',
   create(init: Init<Variable> = {}): Variable {
@@ -25,12 +26,17 @@ export const Variable: Codec<Variable> = {
       value: init.value ?? '',
       changedAt: init.changedAt === undefined ? undefined : Timestamp.create(init.changedAt),
       author: init.author ?? '',
+      template: init.template ?? '',
     };
   },
   encode: (message) => encodeWith(Variable.write, message),
   decode: (bytes) => decodeWith('skein.v1.Variable', Variable.read, bytes),
   write(w: Writer, m: Variable): void {
     let mark = 0;
+    if (m.template !== '') {
+      w.string(m.template);
+      w.varint(42);
+    }
     if (m.author !== '') {
       w.string(m.author);
       w.varint(34);
@@ -56,6 +62,7 @@ export const Variable: Codec<Variable> = {
     let _value: string = '';
     let _changedAt: Timestamp | undefined;
     let _author: string = '';
+    let _template: string = '';
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -72,6 +79,9 @@ export const Variable: Codec<Variable> = {
         case 34:
           _author = r.string();
           break;
+        case 42:
+          _template = r.string();
+          break;
         default:
           r.skip(tag, KNOWN_Variable);
       }
@@ -81,6 +91,7 @@ export const Variable: Codec<Variable> = {
       value: _value,
       changedAt: _changedAt,
       author: _author,
+      template: _template,
     };
   },
 };

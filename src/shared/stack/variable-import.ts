@@ -1,0 +1,164 @@
+/** Reads the file of `skein env import`, without the shell (ENV6). No error quotes a part of a value. */
+import { deepEqual } from '../kit/deep-equal.ts';
+import { isRecord } from '../kit/is-record.ts';
+import { sizeText } from '../kit/size-text.ts';
+import { type Definition, isComposeSetting, VARIABLES_BYTES_MAX } from '../model/variables.ts';
+import { SyntaxProblem } from '../spec/syntax/problem.ts';
+import { PROJECT_NAME } from './compose/project/project-name.ts';
+import type { Source } from './compose/project/project.ts';
+import { ConfigError } from './problems.ts';
+import { textOf } from './source/encoding.ts';
+import { eachSetting, rawVariablesOf, templateOf } from './source/env-file.ts';
+import { partsOf, type Reference } from './source/interpolation.ts';
+import type { Problem } from './source/tree.ts';
+
+export const IMPORT_FORMATS = ['env', 'raw', 'json'] as const;
+
+/** Of all lines, also those that later ones replace, counting each use of an earlier line. */
+const TEXT_MAX = 8 * VARIABLES_BYTES_MAX;
+
+const NO_VALUE = 'a line has no "=", and an import does not read your shell; use NAME=VALUE';
+
+type Part = string | (Omit<Reference, 'other'> & { readonly other: readonly Part[] });
+
+/** Without empty texts, and with adjacent ones joined. */
+function joined(parts: readonly Part[]): readonly Part[] {
+  const result: Part[] = [];
+  for (const part of parts) {
+    const last = result.at(-1);
+    if (typeof part === 'string' && typeof last === 'string') result.splice(-1, 1, last + part);
+    else if (part !== '') result.push(part);
+  }
+  return result;
+}
+
+const parsed = (template: string): readonly Part[] =>
+  joined(
+    Array.from(partsOf(template, true), (part) =>
+      typeof part === 'string' ? part : { ...part, other: parsed(part.other) },
+    ),
+  );
+
+const printed = (parts: readonly Part[]): string =>
+  parts
+    .map((part) =>
+      typeof part === 'string'
+        ? part.replaceAll('$', '$$$$')
+        : `\${${part.name}${part.colon}${part.sign}${printed(part.other)}}`,
+    )
+    .join('');
+
+const isText = (part: Part): part is string => typeof part === 'string';
+
+/** The variables of an env file, as templates. A later line replaces an earlier one. */
+class Templates {
+  readonly byName = new Map<string, string>();
+  readonly #file: string;
+  #length = 0;
+
+  constructor(file: string) {
+    this.#file = file;
+  }
+
+  /** @throws SyntaxProblem */
+  define(name: string, template: string): void {
+    const written = this.#parse(template);
+    const parts = this.#resolved(name, written);
+    const result = deepEqual(parts, written) ? template : printed(parts);
+    // A default has no escape for a single brace.
+    if (result !== template && !deepEqual(parsed(result), parts)) throw this.#unclear(name);
+    this.byName.set(name, result);
+  }
+
+  #parse(template: string): readonly Part[] {
+    this.#length += template.length;
+    if (this.#length <= TEXT_MAX) return parsed(template);
+    const text = `the variables exceed the limit of ${sizeText(VARIABLES_BYTES_MAX)}; put large values into secrets`;
+    throw new ConfigError([{ file: this.#file, line: 1, column: 1, text }]);
+  }
+
+  /** Fills in the earlier lines that will not be stored: those of the name itself, and of Compose's settings. */
+  #resolved(owner: string, parts: readonly Part[]): readonly Part[] {
+    const resolve = (part: Part): Part | readonly Part[] => {
+      if (isText(part)) return part;
+      const { name, colon, sign } = part;
+      const other = (): readonly Part[] => this.#resolved(owner, part.other);
+      if (name !== owner && (!isComposeSetting(name) || name === PROJECT_NAME))
+        return { ...part, other: other() };
+      const template = this.byName.get(name);
+      const earlier = this.#parse(template ?? '');
+      // Whether such a line is empty may change with any later edit.
+      if (colon !== '' && earlier.length > 0 && !earlier.some(isText)) throw this.#unclear(owner);
+      const isThere = template !== undefined && (colon === '' || earlier.length > 0);
+      if (sign === '+') return isThere ? other() : [];
+      if (isThere) return earlier;
+      if (sign === '-') return other();
+      throw new SyntaxProblem(
+        `${owner} refers to a variable that no earlier line sets, and an import does not read your shell`,
+      );
+    };
+    return joined(parts.flatMap(resolve));
+  }
+
+  #unclear(name: string): SyntaxProblem {
+    return new SyntaxProblem(
+      `cannot join ${name} with the earlier line that it uses; write them as one`,
+    );
+  }
+}
+
+function ofEnvFile(text: string, file: string): readonly Definition[] {
+  const problems: Problem[] = [];
+  const templates = new Templates(file);
+  eachSetting(text, { file, problems }, (setting) => {
+    const template = templateOf(setting, true);
+    if (template !== undefined) templates.define(setting.name, template);
+    else if (!templates.byName.has(setting.name)) throw new SyntaxProblem(NO_VALUE);
+  });
+  if (problems.length > 0) throw new ConfigError(problems);
+  return Array.from(templates.byName, ([name, template]) => {
+    const parts = parsed(template);
+    return parts.every(isText) ? { name, value: parts.join('') } : { name, value: '', template };
+  });
+}
+
+function ofRawFile(text: string): readonly Definition[] {
+  const values = rawVariablesOf(text, () => {
+    throw new SyntaxProblem(`${NO_VALUE}. Store a value of several lines with "skein env set"`);
+  });
+  return Array.from(values, ([name, value]) => ({ name, value }));
+}
+
+/** Keeps the digits of a number as they are written. */
+const asWritten = (_: string, value: unknown, context?: { readonly source?: string }): unknown =>
+  typeof value === 'number' || typeof value === 'boolean' ? context?.source : value;
+
+function ofJson(text: string): readonly Definition[] {
+  const problem = new SyntaxProblem('expected a JSON object whose values are strings');
+  let object: unknown;
+  try {
+    object = JSON.parse(text, asWritten);
+  } catch {
+    // The parser's message quotes the text.
+    throw problem;
+  }
+  if (!isRecord(object) || Array.isArray(object)) throw problem;
+  return Object.entries(object).map(([name, value]) => {
+    if (typeof value !== 'string' || !value.isWellFormed()) throw problem;
+    return { name, value };
+  });
+}
+
+/** By name, including Compose's own settings. @throws ConfigError */
+export function definitionsIn(
+  { path: file, bytes }: Source,
+  format: (typeof IMPORT_FORMATS)[number],
+): ReadonlyMap<string, Definition> {
+  const read = { env: ofEnvFile, raw: ofRawFile, json: ofJson }[format];
+  try {
+    return new Map(read(textOf(bytes, file), file).map((each) => [each.name, each]));
+  } catch (error) {
+    if (!(error instanceof SyntaxProblem)) throw error;
+    throw new ConfigError([{ file, line: 1, column: 1, text: error.message }]);
+  }
+}
