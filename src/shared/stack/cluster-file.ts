@@ -118,6 +118,8 @@ export type DesiredCluster = {
   readonly mountOptions?: readonly MountOptions[];
   readonly unsetValues?: readonly UnsetValue[];
   readonly serviceVariables?: readonly ServiceVariables[];
+  /** Set if the files have `x-skein.variables: cluster`. */
+  readonly usesStoredVariables?: true;
   /** By the service's name. */
   readonly composeOnly?: Readonly<Record<string, ComposeOnly>>;
   /** The profiles of the services that are left out because none of them is active, by the services' names. */

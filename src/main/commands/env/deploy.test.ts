@@ -73,7 +73,7 @@ test('[ENV9] two stacks of one checkout each get only their own values', async (
   assert.equal(envOf('staging'), 'SECRET_1=test URL=db://test');
   await deploy();
   assert.equal(envOf('staging'), 'SECRET_1=next URL=db://next');
-  await run('stack:rollback', '--detach', '1');
+  await run('stack:rollback', '--detach', '--yes', '1');
   assert.equal(envOf('staging'), 'SECRET_1=test URL=db://test');
   assert.equal((await run('env:export')).stdout, 'SECRET_1=next\n');
 });
@@ -290,23 +290,85 @@ test('[ENV9] a run of a service that is not deployed gets them', async (t) => {
   assert.deepEqual(containerOf(spec ?? assert.fail()).env, ['SECRET_1=live', 'URL=db://live']);
 });
 
-test('[ENV14] a deploy that has waited for the lock applies no outdated value', async (t) => {
-  const { socket, file, importText, envOf } = await open(t);
-  await using project = await openProject(socket);
-  await importText('SECRET_1=old');
-  using cluster = connect(socket);
-  const lock = { stack: 'shop', lockId: 'other', action: 'deploy', author: 'ana' };
-  await cluster.releases.LockStack(lock);
-  const terminal = new FakeTerminal();
-  const refused = assert.rejects(
-    project.run('stack:deploy', ['-c', file, ...DEPLOY], terminal),
-    /someone has changed SECRET_1 since/,
-  );
-  await until('the deploy waits', 30_000, () => terminal.stderr.includes('ana'));
-  await importText('SECRET_1=new');
-  await cluster.releases.UnlockStack(lock);
-  await refused;
-  assert.equal(envOf(), undefined);
+for (const name of ['SECRET_1', 'ADDED']) {
+  test(`[ENV14] a deploy that has waited for the lock notices a new value of ${name}`, async (t) => {
+    const { socket, file, importText, envOf } = await open(t);
+    await using project = await openProject(socket);
+    await importText('SECRET_1=old');
+    using cluster = connect(socket);
+    const lock = { stack: 'shop', lockId: 'other', action: 'deploy', author: 'ana' };
+    await cluster.releases.LockStack(lock);
+    const terminal = new FakeTerminal();
+    const refused = assert.rejects(
+      project.run('stack:deploy', ['-c', file, ...DEPLOY], terminal),
+      new RegExp(`someone has changed ${name} since`),
+    );
+    await until('the deploy waits', 30_000, () => terminal.stderr.includes('ana'));
+    await importText(`${name}=new`);
+    await cluster.releases.UnlockStack(lock);
+    await refused;
+    assert.equal(envOf(), undefined);
+  });
+}
+
+test('[ENV9] the stored variables cannot be read as a raw file', async (t) => {
+  const { importText, deploy } = await open(t, web('env_file: [{ path: .env, format: raw }]'));
+  await importText('A="quoted"');
+  await assert.rejects(deploy(), /cannot read .env with "format: raw"/);
+});
+
+/** The ways in which a service can get SECRET_1. */
+const USES: readonly (readonly [keys: string, top?: string])[] = [
+  ['env_file: .env'],
+  ['environment: [SECRET_1]'],
+  ['environment: { URL: "db://${SECRET_1}@db" }'],
+  ['command: [run, "--key=${SECRET_1}"]'],
+  ['secrets: [key]', 'secrets: { key: { environment: SECRET_1 } }'],
+  ['secrets: [key]', 'secrets: { key: { content: "key=${SECRET_1}" } }'],
+  ['configs: [key]', 'configs: { key: { content: "key=${SECRET_1}" } }'],
+];
+
+const versionOf = ([keys, top = '']: (typeof USES)[number], version: number): string =>
+  web(`${keys}, user: "${version}"`, `name: shop\n${top}`);
+
+const namesOnly = (message: RegExp) => (error: Error) =>
+  message.test(error.message) && !/hunter/.test(error.message);
+
+test("[CHG52] files without the key may not replace a stored value by this machine's", async (t) => {
+  for (const use of USES) {
+    const { write, importText, deploy } = await open(t, versionOf(use, 1));
+    await importText('SECRET_1=hunter-live');
+    await deploy();
+    await write('compose.yaml', versionOf(use, 2).replace(KEY, ''));
+    await write('.env', 'SECRET_1=hunter-live');
+    await deploy('--refuse-dangerous');
+    await write('.env', 'SECRET_1=hunter-laptop');
+    await assert.rejects(
+      deploy(),
+      namesOnly(/shop_web does not get the stored value of SECRET_1/),
+      use.join(),
+    );
+    await deploy('--yes');
+    await write('compose.yaml', versionOf(use, 3).replace(KEY, ''));
+    await deploy('--refuse-dangerous');
+  }
+});
+
+test('[CHG53] a rollback to before a stored value was replaced is dangerous', async (t) => {
+  for (const use of USES) {
+    const { run, write, importText, deploy } = await open(t);
+    for (const [version, value] of ['hunter-old', 'hunter-new', 'hunter-new'].entries()) {
+      await write('compose.yaml', versionOf(use, version));
+      await importText(`SECRET_1=${value}\nOTHER=1`);
+      await deploy();
+    }
+    await run('stack:rollback', '--detach', '--refuse-dangerous', '2');
+    await assert.rejects(
+      run('stack:rollback', '--detach', '1'),
+      namesOnly(/earlier value of the stored SECRET_1, .* the earlier commit/),
+      use.join(),
+    );
+  }
 });
 
 test('[ENV17] without the key, a plan says that --env-file leaves env_file alone', async (t) => {

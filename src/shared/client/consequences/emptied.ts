@@ -13,6 +13,8 @@ export type Payload = {
   readonly name: string;
   /** Undefined for a secret, which cannot be read. */
   readonly text: string | undefined;
+  /** Whether a secret's digest is that of this text. */
+  readonly holds: (text: string) => boolean;
 };
 
 /** Whether deleting characters from `old` gives `now`. Any other difference is an edit of the files. */

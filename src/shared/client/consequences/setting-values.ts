@@ -13,7 +13,7 @@ type Value = readonly [path: string, text: string | undefined];
 
 const DERIVED = new Set([IMAGE_LABEL, BUILD_LABEL, VARIABLES_LABEL, 'forceUpdate']);
 
-function leavesOf(value: unknown, path = ''): readonly Value[] {
+export function leavesOf(value: unknown, path = ''): readonly Value[] {
   if (typeof value !== 'object' || value === null) return [[path, String(value)]];
   return Object.entries(value).flatMap(([key, inner]) =>
     DERIVED.has(key) || inner === undefined ? [] : leavesOf(inner, `${path}.${key}`),

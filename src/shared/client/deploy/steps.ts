@@ -27,6 +27,7 @@ export type DesiredStack = Pick<
   | 'mountOptions'
   | 'unsetValues'
   | 'serviceVariables'
+  | 'usesStoredVariables'
 > & {
   /** The services whose images this deploy builds, or would build if it were no dry run. */
   readonly building?: readonly string[];

@@ -215,12 +215,13 @@ export function stackOf({
 function variablesIn(
   project: ProjectTrees,
   outside: Outside,
-): Pick<DesiredCluster, 'unsetValues' | 'serviceVariables'> {
+): Pick<DesiredCluster, 'unsetValues' | 'serviceVariables' | 'usesStoredVariables'> {
   const unsetValues = unsetValuesIn(project, outside.unset);
   const serviceVariables = serviceVariablesIn(project, outside);
   return {
     ...(unsetValues.length > 0 && { unsetValues }),
     ...(serviceVariables.length > 0 && { serviceVariables }),
+    ...(outside.project.hasStoredVariables && { usesStoredVariables: true }),
   };
 }
 

@@ -6,7 +6,9 @@ import { isDatabase } from '../../../model/services/databases.ts';
 import type { Cluster } from '../../cluster.ts';
 import { reportsIn } from '../../reported-data.ts';
 import { Draft, nameOf } from '../draft.ts';
-import { fileDangers } from '../warnings/file-dangers.ts';
+import { fileDangers, payloadFinder } from '../warnings/file-dangers.ts';
+import { storedValueDangers } from '../warnings/stored-values.ts';
+import type { PlannedObjects } from '../resolving.ts';
 import { lostAddressWarnings } from '../compose/fixed-addresses.ts';
 import { networkWarnings } from '../warnings/network-warnings.ts';
 import { planNetworks } from './networks.ts';
@@ -37,6 +39,8 @@ export type PlanOptions = {
   readonly keep?: ReadonlySet<string>;
   /** The desired stack is an earlier release, so its older images are intended. */
   readonly isRollback?: boolean;
+  /** Nobody is asked about the plan's dangers, so it does without the stored variables, which may be unreadable. */
+  readonly isAutomatic?: boolean;
   /** The changes include the values of commands, health checks, labels and driver options. */
   readonly showValues?: boolean;
   /** Any failure will return the whole stack to its last successful release. */
@@ -49,6 +53,7 @@ export type PlanOptions = {
 
 type Drafted = ServicesPlan & {
   readonly draft: Draft;
+  readonly objects: PlannedObjects;
   readonly ofFiles: readonly Consequence[];
   readonly room: Plan['room'];
 };
@@ -98,6 +103,7 @@ function draftOf(
   const ofPorts = portDangers(draft, objects.networks);
   return {
     draft,
+    objects,
     planned,
     remaining,
     room: roomFor(draft, objects.secrets),
@@ -160,12 +166,17 @@ export async function planDeploy(
   const drafted = draftOf(desired, await readState(cluster, desired, options?.isDryRun), options);
   const { change, current } = drafted.draft;
   const isEmpty = change.specs.length + change.actions.length === 0;
-  const checked = isEmpty ? [] : await checkChange(cluster, change);
+  const [checked, ofVariables] = await Promise.all([
+    isEmpty ? [] : checkChange(cluster, change),
+    options?.isAutomatic === true
+      ? []
+      : storedValueDangers(cluster, drafted.draft, payloadFinder(drafted.draft, drafted.objects)),
+  ]);
   const restored = options?.isRollback === true ? change.specs : [];
   const reruns = await readReruns(cluster.control, current.services, restored);
   if (drafted.room) await planRoom(cluster, drafted.draft, drafted.room);
   drafted.draft.warnings.push(
     ...(await earlyJobWarnings(cluster, drafted.draft, drafted.remaining)),
   );
-  return finished(drafted, [...checked, ...reruns]);
+  return finished(drafted, [...checked, ...reruns, ...ofVariables]);
 }

@@ -1,7 +1,7 @@
 /** The dangers of a deploy that only a client with the files can see. The leader finds the others (CHG1). */
 import { changedDirectories } from '../../../model/data/sent-directories.ts';
 import { neverRuns } from '../../../model/services/schedule.ts';
-import { emptied, type Payload } from '../../consequences/emptied.ts';
+import { emptied, type Payload, type PayloadFinder } from '../../consequences/emptied.ts';
 import { type Finding, warning } from '../../consequences/facts.ts';
 import { lostVariables } from '../../consequences/lost-variables.ts';
 import { olderBuild } from '../../consequences/older-build.ts';
@@ -10,11 +10,11 @@ import { reportsIn } from '../../reported-data.ts';
 import { type Draft, nameOf, type Stored } from '../draft.ts';
 import type { PlannedObjects } from '../resolving.ts';
 import { recordOf, variablesOf } from '../../variables-label.ts';
-import { fileName } from '../versions.ts';
+import { fileName, holds } from '../versions.ts';
 
 const byName = (all: readonly Stored[]) => new Map(all.map((each) => [nameOf(each), each]));
 
-function payloadFinder({ current }: Draft, objects: PlannedObjects) {
+export function payloadFinder({ current }: Draft, objects: PlannedObjects): PayloadFinder {
   const versions = {
     secret: byName([...current.secrets, ...objects.secrets.values()]),
     config: byName([...current.configs, ...objects.configs.values()]),
@@ -25,6 +25,7 @@ function payloadFinder({ current }: Draft, objects: PlannedObjects) {
     const data = kind === 'config' && 'data' in payload.spec ? payload.spec.data : undefined;
     return {
       name: fileName(payload),
+      holds: (text) => holds(payload.spec.annotations.labels, Buffer.from(text)),
       get text() {
         return data instanceof Uint8Array ? Buffer.from(data).toString() : undefined;
       },
