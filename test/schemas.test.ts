@@ -8,6 +8,7 @@ import { parse } from 'yaml';
 import { CLUSTER_FILE } from '../src/main/cli/cluster-file/file.ts';
 import { OWN_KEYS, TOP_OWN_KEYS } from '../src/shared/stack/compose/keys.ts';
 import { fileKind, type FileKind } from '../src/shared/stack/compose/kind.ts';
+import { readStacks } from '../src/shared/stack/compose/project/stacks-key.ts';
 import { ConfigError } from '../src/shared/stack/problems.ts';
 import { CLUSTER } from '../src/shared/stack/schema.ts';
 import type { JsonSchema } from '../src/shared/stack/source/json-schema.ts';
@@ -72,14 +73,25 @@ services: { web: { image: nginx, expose: [80], volumes: ["web:/data"] } }
 volumes: { web: {} }
 `;
 
-function composeErrors(override: string): string {
+function configErrors(reader: () => unknown): string {
   try {
-    readCompose([BASE, override], withFiles({}));
+    reader();
     return '';
   } catch (error) {
     if (!(error instanceof ConfigError)) throw error;
     return error.message;
   }
+}
+
+function composeErrors(yaml: string): string {
+  if (!yaml.includes('"stacks"'))
+    return configErrors(() => readCompose([BASE, yaml], withFiles({})));
+  // That key belongs in the first file, and is read before the rest.
+  const around = { ...withFiles({}), listed: { foreignEnvFiles: [] } };
+  return (
+    configErrors(() => readStacks({ path: 'compose.yaml', bytes: Buffer.from(yaml) })) +
+    configErrors(() => readCompose([yaml, BASE], around))
+  );
 }
 
 test('the schema files are current, and valid draft-07', () => {

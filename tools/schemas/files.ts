@@ -2,6 +2,7 @@
 import { CLUSTER_FILE } from '../../src/main/cli/cluster-file/file.ts';
 import { DIRECT_KEYS } from '../../src/shared/stack/compose/direct-keys.ts';
 import { LOWERED_OWN_KEYS } from '../../src/shared/stack/compose/keys.ts';
+import { STACKS } from '../../src/shared/stack/compose/project/stacks-key.ts';
 import { CLUSTER, NO_BACKUP, SERVICE, STACK_DATA, VOLUME } from '../../src/shared/stack/schema.ts';
 import { type JsonSchema, keysSchema } from '../../src/shared/stack/source/json-schema.ts';
 import { text, word } from '../../src/shared/stack/source/shapes.ts';
@@ -13,6 +14,7 @@ const stack = keysSchema({
   backup: { schema: { anyOf: [STACK_DATA.parts.backup.schema, NO_BACKUP.schema] } },
   context: text(),
   variables: word('cluster'),
+  stacks: STACKS,
   manager: CLUSTER.parts.manager,
   workers: CLUSTER.parts.workers,
 });

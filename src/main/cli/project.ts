@@ -1,10 +1,13 @@
-/** Finds the Compose files and env files of the current directory. The code that parses them is loaded later. */
+/** Decides which Compose files and env files a command reads. The code that parses them is loaded later. */
 import { accessSync, constants, existsSync } from 'node:fs';
-import { resolve } from 'node:path';
+import { dirname, isAbsolute, join, resolve } from 'node:path';
 import { Flags } from '@oclif/core';
+import type { StackEntry } from '../../shared/stack/compose/project/stacks-key.ts';
 import type { FileContext } from '../../shared/stack/outside.ts';
 import { CommandError, ExitCode, reading } from './command-error.ts';
 import { machine } from './machine.ts';
+
+export const STANDARD_INPUT = '-';
 
 /** The default files of Docker Compose. */
 export const COMPOSE_NAMES = [
@@ -40,6 +43,8 @@ export const projectFlags = {
 export type ProjectFlags = {
   readonly 'compose-file'?: readonly string[] | undefined;
   readonly 'env-file'?: readonly string[] | undefined;
+  /** Whether the command is for the project's own cluster of `skein up`. */
+  readonly isLocal?: boolean;
 };
 
 export function findComposeFiles(flags: ProjectFlags): readonly string[] | undefined {
@@ -49,10 +54,7 @@ export function findComposeFiles(flags: ProjectFlags): readonly string[] | undef
 }
 
 /** @throws CommandError if there are none */
-export function composeFiles(
-  flags: ProjectFlags,
-  exitCode: ExitCode = ExitCode.USAGE,
-): readonly string[] {
+function composeFiles(flags: ProjectFlags, exitCode: ExitCode = ExitCode.USAGE): readonly string[] {
   const paths = findComposeFiles(flags);
   if (paths !== undefined) return paths;
   throw new CommandError(
@@ -70,3 +72,149 @@ export function projectContext(flags: ProjectFlags): FileContext {
     ? machine
     : { ...machine, envFiles: paths.map((path) => resolve(path)) };
 }
+
+export type ProjectFiles = {
+  readonly paths: readonly string[];
+  readonly around: FileContext;
+};
+
+/** Those of a project without `x-skein.stacks`. @throws CommandError */
+export const plainFiles = (flags: ProjectFlags, exitCode?: ExitCode): ProjectFiles => ({
+  paths: composeFiles(flags, exitCode),
+  around: projectContext(flags),
+});
+
+/** Spares a project without `x-skein.stacks` the parsing of its first file. */
+export const mentionsStacks = (bytes: Uint8Array): boolean =>
+  /\bstacks["']?\s*:/.test(new TextDecoder().decode(bytes));
+
+export function mayListStacks(flags: ProjectFlags): boolean {
+  const [path] = findComposeFiles(flags) ?? [];
+  if (path === undefined) return false;
+  try {
+    return path === STANDARD_INPUT || mentionsStacks(machine.readFile(path));
+  } catch {
+    // A command that needs the file reports why it cannot be read.
+    return false;
+  }
+}
+
+/**
+ * The stacks of `x-skein.stacks` (MNG230 to MNG235). A stack's name already selects its variables, keys and services.
+ * Here it selects its files too, so that no forgotten flag can turn staging into production.
+ */
+export class StackList {
+  readonly #entries: ReadonlyMap<string, StackEntry>;
+  readonly #flags: ProjectFlags;
+  readonly #first: string;
+  readonly #selected: string | undefined;
+
+  /** @param selected `COMPOSE_PROJECT_NAME` of the shell or of an `--env-file`, but never that of `.env` */
+  constructor(entries: ReadonlyMap<string, StackEntry>, flags: ProjectFlags, selected?: string) {
+    this.#entries = entries;
+    this.#flags = flags;
+    this.#first = composeFiles(flags)[0] ?? '';
+    this.#selected = selected;
+  }
+
+  get names(): readonly string[] {
+    return [...this.#entries.keys()];
+  }
+
+  has(stack: string): boolean {
+    return this.#entries.has(stack);
+  }
+
+  /** The stack of a command that names none. It may be unlisted. */
+  get chosen(): string | undefined {
+    return this.#selected ?? (this.#entries.size === 1 ? this.names[0] : undefined);
+  }
+
+  /** The listed stack to which a full name such as `shop_db` belongs. */
+  ownerOf(name: string): string | undefined {
+    return this.names
+      .filter((stack) => name.startsWith(`${stack}_`))
+      .toSorted()
+      .at(-1);
+  }
+
+  /** @param advice how to name a stack in this command @throws CommandError if none is named or chosen */
+  choose(name: string | undefined, advice = 'Name one'): string {
+    const stack = name ?? this.chosen;
+    if (stack !== undefined) return stack;
+    throw new CommandError(
+      `cannot choose a stack: ${this.#description}. ${advice}, or set COMPOSE_PROJECT_NAME`,
+      ExitCode.USAGE,
+    );
+  }
+
+  get #description(): string {
+    const names = this.names.join(', ').replace(/, ([^,]+)$/, ' and $1');
+    return `${this.#first === STANDARD_INPUT ? 'stdin' : this.#first} has ${names}`;
+  }
+
+  /** For a command that reads the services. @throws CommandError unless the stack is listed */
+  filesOf(name: string | undefined): ProjectFiles {
+    if (this.#flags.isLocal === true) return this.#localFiles();
+    const stack = this.choose(name);
+    if (this.has(stack)) return this.#files(stack, this.#envFilesOf(stack));
+    throw new CommandError(
+      `cannot find stack ${stack} in x-skein.stacks: ${this.#description}. Correct the name, or add it there`,
+      ExitCode.USAGE,
+    );
+  }
+
+  /** For a command that needs only names and the context, and so works for an unlisted stack or without its env files. */
+  summaryFilesOf(stack: string): ProjectFiles {
+    const listed = this.#envFilesOf(stack);
+    return this.#files(stack, listed.filter(existsSync), listed);
+  }
+
+  /** `skein up` is for development, so it gets the override file, and an entry's files only if the shell names it. */
+  #localFiles(): ProjectFiles {
+    const stack = this.#selected;
+    const { paths, around } = plainFiles(this.#flags);
+    if (stack === undefined || !this.has(stack))
+      return { paths, around: { ...around, listed: { foreignEnvFiles: [] } } };
+    const flags = { ...this.#flags, 'compose-file': paths, isLocal: false };
+    return new StackList(this.#entries, flags).filesOf(stack);
+  }
+
+  #placed(paths: readonly string[] = []): readonly string[] {
+    return paths.map((path) => (isAbsolute(path) ? path : join(dirname(this.#first), path)));
+  }
+
+  #envFilesOf(stack: string): readonly string[] {
+    return this.#placed(this.#entries.get(stack)?.envFiles);
+  }
+
+  /** @param listed the entry's env files, of which only those in `read` are read */
+  #files(stack: string, read: readonly string[], listed = read): ProjectFiles {
+    const { 'compose-file': named = [], 'env-file': namedEnvFiles = [] } = this.#flags;
+    const own = [this.#first, ...this.#placed(this.#entries.get(stack)?.files)];
+    const around = projectContext(
+      listed.length === 0 ? this.#flags : { 'env-file': [...read, ...namedEnvFiles] },
+    );
+    const dotEnv = this.#placed(['.env']);
+    const ownEnvFiles = [...(listed.length === 0 ? dotEnv : listed), ...(around.envFiles ?? [])];
+    const foreignEnvFiles = [...dotEnv, ...this.names.flatMap((each) => this.#envFilesOf(each))]
+      .filter((path) => !ownEnvFiles.some((other) => isSame(path, other)))
+      .map((path) => resolve(path));
+    // Merging a file twice would repeat the items of its lists.
+    const paths = [...own, ...named].filter(
+      (path, at, all) => all.findIndex((other) => isSame(path, other)) === at,
+    );
+    return {
+      paths,
+      around: {
+        ...around,
+        ...(listed.length > 0 && { envFiles: around.envFiles ?? [] }),
+        environment: { ...around.environment, COMPOSE_PROJECT_NAME: stack },
+        listed: { foreignEnvFiles },
+      },
+    };
+  }
+}
+
+const isSame = (path: string, other: string): boolean =>
+  resolve(path) === resolve(other) || machine.isSameFile?.(path, other) === true;

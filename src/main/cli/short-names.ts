@@ -6,9 +6,10 @@ import { specReferences } from '../../shared/model/services/spec-references.ts';
 import { millisOf } from '../../shared/model/time.ts';
 import type { ProjectSummary } from '../../shared/stack/compose/compose-file.ts';
 import type { Config, Secret } from '../../shared/wire/gen/objects.ts';
-import { CommandError } from './command-error.ts';
+import { CommandError, ExitCode } from './command-error.ts';
 import { NoManagerError, withCluster } from './connection.ts';
-import { composeFiles, findComposeFiles, type ProjectFlags } from './project.ts';
+import { findComposeFiles, type ProjectFlags, type StackList } from './project.ts';
+import { isExplicit, Summaries } from './project-summaries.ts';
 import type { Selection } from './remote/selection.ts';
 import type { Terminal } from './terminal/terminal.ts';
 
@@ -119,27 +120,6 @@ function dottedName(word: Word, names: Iterable<string>): string | undefined {
     .at(-1);
 }
 
-export const isExplicit = (flags: ProjectFlags): boolean =>
-  (flags['compose-file'] ?? flags['env-file']) !== undefined;
-
-/** Invalid files are only a warning for a command that can do without them. */
-export async function readProject(
-  flags: ProjectFlags,
-  terminal: Terminal,
-  isNeeded: boolean,
-): Promise<ProjectSummary | undefined> {
-  const paths = isExplicit(flags) ? composeFiles(flags) : findComposeFiles(flags);
-  if (paths === undefined) return undefined;
-  const { projectSummary } = await import('./stack-files.ts');
-  try {
-    return await projectSummary(paths, flags, terminal);
-  } catch (error) {
-    if (isNeeded || isExplicit(flags) || !(error instanceof CommandError)) throw error;
-    terminal.err(`Warning: the Compose files are ignored: ${error.lines.slice(0, 2).join(': ')}\n`);
-    return undefined;
-  }
-}
-
 /** Spares a command with full names the parsing of the files. */
 function mayDefine(path: string, names: readonly string[]): boolean {
   try {
@@ -147,36 +127,97 @@ function mayDefine(path: string, names: readonly string[]): boolean {
     // No file declares the default network, and the search cannot read included files or other encodings.
     return names.includes('default') || [...names, 'include', '\0'].some((n) => text.includes(n));
   } catch {
-    // `readProject` reports why.
+    // `Summaries` reports why.
     return true;
   }
 }
 
-export class ShortNames {
-  readonly #context: string | undefined;
-  readonly #short: readonly ShortName[];
+function shortNamesIn(words: readonly Word[], project: ProjectSummary | undefined): ShortName[] {
+  return words.flatMap((word) => {
+    const names = project?.names[FORMS[word.form].kind.section];
+    const name = dottedName(word, names?.keys() ?? []) ?? nameIn(word) ?? '';
+    const inCluster = names?.get(name);
+    return inCluster === undefined ? [] : { word, name, inCluster };
+  });
+}
 
-  private constructor(words: readonly Word[], project: ProjectSummary | undefined) {
-    this.#context = project?.context;
-    this.#short = words.flatMap((word) => {
-      const names = project?.names[FORMS[word.form].kind.section];
-      const name = dottedName(word, names?.keys() ?? []) ?? nameIn(word) ?? '';
-      const inCluster = names?.get(name);
-      return inCluster === undefined ? [] : { word, name, inCluster };
-    });
+/** The commands for backups take a stack in place of a volume. */
+const isStack = ({ form, text }: Word, list: StackList): boolean =>
+  FORMS[form].kind.section === 'volumes' && list.has(text);
+
+const ownerOf = (word: Word, list: StackList): string | undefined =>
+  isStack(word, list) ? word.text : list.ownerOf(nameIn(word) ?? '');
+
+export class ShortNames {
+  readonly #short: readonly ShortName[];
+  /** That of a project without `x-skein.stacks`. */
+  readonly #context: string | undefined;
+  /** With that key: the stacks that the command is about. */
+  readonly #stacks: readonly ProjectSummary[];
+
+  private constructor(
+    short: readonly ShortName[],
+    context: string | undefined,
+    stacks: readonly ProjectSummary[] = [],
+  ) {
+    this.#short = short;
+    this.#context = context;
+    this.#stacks = stacks;
   }
 
-  /** Finds the short names among the words. Reads the project only if there can be one. */
+  /**
+   * Finds the short names among the words. Reads the project only if there can be one.
+   *
+   * @param stacks those that the command names, as with `--stack`
+   * @throws CommandError if the project has several stacks, and a short name could belong to any
+   */
   static async among(
     words: readonly Word[],
     flags: ProjectFlags,
     terminal: Terminal,
+    stacks: readonly string[] = [],
   ): Promise<ShortNames> {
     const names = words.flatMap((word) => nameIn(word) ?? []);
+    if (names.length + stacks.length === 0) return new ShortNames([], undefined);
+    const summaries = await Summaries.open(flags, terminal);
+    if (summaries.list !== undefined)
+      return ShortNames.#listed(words, stacks, summaries, summaries.list);
     const isRead =
       names.length > 0 &&
       (isExplicit(flags) || findComposeFiles(flags)?.some((path) => mayDefine(path, names)));
-    return new ShortNames(words, isRead ? await readProject(flags, terminal, false) : undefined);
+    const project = isRead ? await summaries.of(undefined) : undefined;
+    return new ShortNames(shortNamesIn(words, project), project?.context);
+  }
+
+  static async #listed(
+    words: readonly Word[],
+    stacks: readonly string[],
+    summaries: Summaries,
+    list: StackList,
+  ): Promise<ShortNames> {
+    const chosen = stacks[0] ?? list.chosen;
+    const candidates = chosen === undefined ? list.names : [chosen];
+    // Without a choice, a word that begins with a stack's name can only be a full name.
+    const open = words.filter((word) =>
+      chosen === undefined ? ownerOf(word, list) === undefined : !isStack(word, list),
+    );
+    const projects = await summaries.ofEach(open.length === 0 ? [] : candidates);
+    const short = projects.flatMap((project) => shortNamesIn(open, project));
+    const renamed = short.filter(({ name, inCluster }) => name !== inCluster);
+    if (renamed.length > 0) {
+      const full = new Set(renamed.map(({ inCluster }) => inCluster));
+      list.choose(chosen, `Use a full name (${[...full].join(', ')})`);
+    }
+    const owners = words
+      .filter((word) => !short.some((each) => each.word === word))
+      .flatMap((word) => ownerOf(word, list) ?? []);
+    const named = [
+      ...stacks.filter((stack) => list.has(stack) || stack === list.chosen),
+      ...owners,
+      ...(short.length > 0 ? candidates : []),
+    ];
+    const about = named.length === 0 && isExplicit(summaries.flags) ? candidates : named;
+    return new ShortNames(short, undefined, await summaries.ofEach([...new Set(about)]));
   }
 
   get isEmpty(): boolean {
@@ -185,12 +226,25 @@ export class ShortNames {
 
   /**
    * The files' `x-skein.context`, if it applies: not if the cluster that is selected without the files has objects of
-   * exactly these names.
+   * exactly these names. That of a listed stack always applies.
+   *
+   * @throws CommandError if the command names stacks of different clusters
    */
   async context(
     flags: ProjectFlags,
     select: (ofFile?: string) => Promise<Selection>,
   ): Promise<string | undefined> {
+    const [first, ...others] = this.#stacks;
+    if (first !== undefined) {
+      for (const other of others) {
+        if ((await select(other.context)).socket === (await select(first.context)).socket) continue;
+        throw new CommandError(
+          `cannot choose a cluster: the stacks ${first.stack} and ${other.stack} have different contexts. Name one stack at a time, or use --context`,
+          ExitCode.USAGE,
+        );
+      }
+      return first.context;
+    }
     const context = this.#context;
     if (context === undefined || isExplicit(flags)) return context;
     if (this.isEmpty) return undefined;

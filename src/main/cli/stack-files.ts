@@ -1,37 +1,22 @@
-/** The flags that name Compose files, and the loading of those files. */
-import { basename, delimiter, resolve } from 'node:path';
+/** The flags that name Compose files, and the loading of the stack that they describe. */
+import { basename } from 'node:path';
 import { Flags } from '@oclif/core';
-import { skeinCommand } from '../../shared/client/diagnosis/diagnosis.ts';
 import type { DesiredCluster } from '../../shared/stack/cluster-file.ts';
-import {
-  loadComposeFiles,
-  type ProjectSummary,
-  readSummary,
-  stackOf,
-} from '../../shared/stack/compose/compose-file.ts';
+import { loadComposeFiles, stackOf } from '../../shared/stack/compose/compose-file.ts';
 import { fileKind } from '../../shared/stack/compose/kind.ts';
 import { servicesReading } from '../../shared/stack/compose/project/variables-key.ts';
-import type { Source } from '../../shared/stack/compose/project/project.ts';
 import { type BuildFlags, scopeOf } from './images/flags.ts';
-import { machine } from './machine.ts';
 import {
   type FileContext,
   type LocalProject,
-  Outside,
   type RelativeBinds,
 } from '../../shared/stack/outside.ts';
-import { ConfigError, noteLines, problemLines } from '../../shared/stack/problems.ts';
-import { FILE_BYTES_MAX } from '../../shared/stack/source/limits.ts';
+import { noteLines, problemLines } from '../../shared/stack/problems.ts';
 import { printFileNotes } from './deploy/brief-plan.ts';
-import { CommandError, ExitCode, reading } from './command-error.ts';
+import { CommandError } from './command-error.ts';
 import type { Terminal } from './terminal/terminal.ts';
-import {
-  composeFiles,
-  findComposeFiles,
-  projectContext,
-  type ProjectFlags,
-  projectFlags,
-} from './project.ts';
+import { type ProjectFlags, projectFlags } from './project.ts';
+import { invalid, projectSources, stackFiles } from './project-sources.ts';
 import { namesText } from './present/plan.ts';
 import {
   type Fetched,
@@ -39,8 +24,6 @@ import {
   readWithVariables,
   requireComparable,
 } from './project-variables.ts';
-
-const STANDARD_INPUT = '-';
 
 export const stackFileFlags = {
   ...projectFlags,
@@ -80,81 +63,10 @@ type FileFlags = ProjectFlags & {
   readonly targets?: readonly string[];
 };
 
-/** @throws CommandError if a file cannot be read */
-export async function stackSources(
-  paths: readonly string[],
-  terminal: Terminal,
-): Promise<readonly [Source, ...Source[]]> {
-  const [first, ...others] = await Promise.all(
-    paths.map(async (path): Promise<Source> => {
-      if (path === STANDARD_INPUT)
-        return { path: 'stdin', bytes: await terminal.read(FILE_BYTES_MAX) };
-      return { path, bytes: reading(`the Compose file ${path}`, () => machine.readFile(path)) };
-    }),
-  );
-  if (first === undefined)
-    throw new CommandError('specify a Compose file with --compose-file', ExitCode.USAGE);
-  return [first, ...others];
-}
-
-/** The files that `COMPOSE_FILE` names, in the environment or in the env file of the project at `path`. */
-function listedFiles(path: string, flags: ProjectFlags): readonly string[] {
-  const { valueOf } = new Outside(path, projectContext(flags), [], []);
-  return whole('an env file', () =>
-    (valueOf('COMPOSE_FILE') ?? '').split(valueOf('COMPOSE_PATH_SEPARATOR') || delimiter),
-  ).filter((each) => each !== '');
-}
-
-/**
- * An override file usually has settings for development, so it reaches a cluster only by name (MNG170).
- *
- * @param command the command's words, such as `stack deploy`
- * @param argv the words that were typed after them
- * @throws CommandError with the command line for each choice
- */
-export function refuseUnnamedOverride(
-  flags: ProjectFlags,
-  command: readonly string[],
-  argv: readonly string[],
-): void {
-  if (flags['compose-file'] !== undefined) return;
-  const [base, override] = findComposeFiles(flags) ?? [];
-  if (base === undefined || override === undefined) return;
-  const line = (...files: readonly string[]): string =>
-    skeinCommand(...command, ...files.flatMap((file) => ['-c', file]), ...argv);
-  throw new CommandError(
-    [
-      `cannot choose the Compose files: ${override} may have settings for development, and no -c names it`,
-      `Without it: ${line(base)}`,
-      `With it:    ${line(base, override)}`,
-    ],
-    ExitCode.USAGE,
-  );
-}
-
-/** @throws CommandError if `COMPOSE_FILE` would make Compose read other files than the default ones */
-export function projectSources(
-  paths: readonly string[],
-  flags: ProjectFlags,
-  terminal: Terminal,
-): Promise<readonly [Source, ...Source[]]> {
-  if (flags['compose-file'] === undefined) {
-    const listed = listedFiles(paths[0] ?? '', flags);
-    if (listed.length > 0 && keyOf(listed) !== keyOf(paths)) {
-      throw new CommandError(
-        `COMPOSE_FILE is not supported; name the files instead: -c ${listed.join(' -c ')}`,
-        ExitCode.USAGE,
-      );
-    }
-  }
-  return stackSources(paths, terminal);
-}
-
-const keyOf = (paths: readonly string[]): string => paths.map((path) => resolve(path)).join('\n');
-
 type ProjectStack = DesiredCluster &
   Record<'relativeBinds' | 'pwdBinds', RelativeBinds> & {
     readonly project: LocalProject;
+    readonly paths: readonly string[];
     /** The stored variables, if the files use them. */
     readonly fetched?: Fetched;
   };
@@ -166,7 +78,9 @@ export async function desiredStack(
   terminal: Terminal,
   variables: Pick<Reading, 'cluster' | 'fetch'>,
 ): Promise<ProjectStack> {
-  const sources = await projectSources(composeFiles(flags), flags, terminal);
+  const files = await stackFiles(flags, name, terminal);
+  const { paths, around } = files;
+  const sources = await projectSources(files, flags, terminal);
   for (const { path, bytes } of sources) {
     // Detect the kind by content alone, not by the file's name.
     if (fileKind({ path: '', bytes }) !== 'cluster') continue;
@@ -181,7 +95,6 @@ export async function desiredStack(
     targets: flags.targets ?? [],
     builds: scopeOf(flags),
   };
-  const around = projectContext(flags);
   const { result, fetched } = await wholeProject(
     name === undefined ? sources[0].path : `stack ${name}`,
     { ...variables, sources, around, name },
@@ -199,7 +112,7 @@ export async function desiredStack(
   printFileNotes(terminal, noteLines(desired.notes));
   terminal.err(fetched === undefined ? envFileWarning(result, around) : otherDotEnvWarning(result));
   const { relativeBinds, pwdBinds, project } = outside;
-  return { ...desired, relativeBinds, pwdBinds, project, ...(fetched && { fetched }) };
+  return { ...desired, relativeBinds, pwdBinds, project, paths, ...(fetched && { fetched }) };
 }
 
 type Loaded = Pick<ReturnType<typeof loadComposeFiles>, 'active' | 'outside'>;
@@ -228,57 +141,6 @@ function otherDotEnvWarning({ active, outside }: Loaded): string {
 export function printVariables(terminal: Terminal, { fetched }: ProjectStack): void {
   if (fetched !== undefined)
     terminal.err(`Variables: ${fetched.count} from the cluster; .env is not used\n`);
-}
-
-export async function projectSummary(
-  paths: readonly string[],
-  flags: ProjectFlags,
-  terminal: Terminal,
-): Promise<ProjectSummary> {
-  const sources = await projectSources(paths, flags, terminal);
-  return whole(sources[0].path, () => readSummary(sources, projectContext(flags)));
-}
-
-/** The top-level keys that select the stack and the cluster. */
-const SELECTING_KEYS = /^name:.*|^x-skein:.*(?:\r?\n(?:[ #].*)?$)*/gm;
-
-/** The stack and context that invalid files were meant for. Undefined if they do not show that. */
-export function intendedProject(flags: ProjectFlags): ProjectSummary | undefined {
-  const paths = findComposeFiles(flags) ?? [];
-  if (paths.includes(STANDARD_INPUT)) return undefined;
-  const attempt = (kept: RegExp | undefined, envFlags: ProjectFlags) => {
-    try {
-      const [first, ...others] = paths.map((path): Source => {
-        const bytes = reading(path, () => machine.readFile(path));
-        if (kept === undefined) return { path, bytes };
-        const parts = new TextDecoder().decode(bytes).match(kept) ?? [];
-        return { path, bytes: Buffer.from([...parts, 'services: {}'].join('\n')) };
-      });
-      return first && readSummary([first, ...others], projectContext(envFlags));
-    } catch (error) {
-      if (error instanceof ConfigError || error instanceof CommandError) return undefined;
-      throw error;
-    }
-  };
-  return (
-    attempt(undefined, flags) ??
-    attempt(SELECTING_KEYS, flags) ??
-    attempt(SELECTING_KEYS, { 'env-file': [] })
-  );
-}
-
-const invalid = (name: string, error: unknown): unknown =>
-  error instanceof ConfigError
-    ? new CommandError([`${name} is invalid`, ...error.message.split('\n')])
-    : error;
-
-/** @throws CommandError if `read` finds errors in this stack's files */
-export function whole<T>(name: string, read: () => T): T {
-  try {
-    return read();
-  } catch (error) {
-    throw invalid(name, error);
-  }
 }
 
 /** Like `whole`, for files that may use stored variables. */

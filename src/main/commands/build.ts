@@ -9,14 +9,9 @@ import { Builder, tagsOf } from '../cli/images/builder.ts';
 import { platformFlag } from '../cli/images/flags.ts';
 import { Origins } from '../cli/images/origins.ts';
 import { parsePlatform } from '../cli/images/platforms.ts';
-import { composeFiles, projectContext } from '../cli/project.ts';
+import { refuseUnnamedOverride, stackFiles, stackSources } from '../cli/project-sources.ts';
 import { waitFlags } from '../cli/service/flags.ts';
-import {
-  refuseUnnamedOverride,
-  stackFileFlags,
-  stackSources,
-  wholeProject,
-} from '../cli/stack-files.ts';
+import { stackFileFlags, wholeProject } from '../cli/stack-files.ts';
 
 function selected(builds: readonly Build[], names: readonly string[]): readonly Build[] {
   if (builds.length === 0) throw new CommandError('cannot build: no service has a "build" key');
@@ -74,7 +69,8 @@ export class BuildCommand extends ClientCommand {
     const { argv, flags } = await this.parse(BuildCommand);
     refuseUnnamedOverride(flags, ['build'], this.argv);
     const { terminal } = this;
-    const sources = await stackSources(composeFiles(flags, ExitCode.FAILED), terminal);
+    const files = await stackFiles(flags, flags.stack, terminal, ExitCode.FAILED);
+    const sources = await stackSources(files.paths, terminal);
     const options = {
       ...(flags.stack !== undefined && { name: flags.stack }),
       profiles: flags.profile,
@@ -82,7 +78,7 @@ export class BuildCommand extends ClientCommand {
     const cluster = (ofFile?: string) => this.selectCluster(ofFile);
     const { result: written } = await wholeProject(
       sources[0].path,
-      { sources, around: projectContext(flags), name: flags.stack, cluster, fetch: 'needed' },
+      { sources, around: files.around, name: flags.stack, cluster, fetch: 'needed' },
       (around) => readBuilds(sources, around, options),
     );
     for (const line of problemLines(written.notes)) terminal.err(`${line}\n`);

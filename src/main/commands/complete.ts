@@ -5,6 +5,7 @@ import type { Cluster } from '../../shared/client/cluster.ts';
 import { LOCAL_CONTEXT, readContexts } from '../cli/remote/contexts.ts';
 import { type Given, givenIn, isRemoteSocket, remoteOf, select } from '../cli/remote/selection.ts';
 import { withCluster, withRemote } from '../cli/connection.ts';
+import { Summaries } from '../cli/project-summaries.ts';
 import { stackOf } from '../../shared/stack/labels.ts';
 import { singleLine } from '../cli/terminal/terminal-text.ts';
 import { referenceOf } from '../../shared/model/data/volume-reference.ts';
@@ -37,6 +38,8 @@ const NAMES: Readonly<Record<string, (cluster: Cluster) => Promise<readonly stri
 };
 /** Commands that take no name that is there already. */
 const NAMELESS = /(?<!^backup):(?:create|ls|add)$/;
+/** Commands that refuse a stack that `x-skein.stacks` does not list. */
+const READS_FILES = /(?:^|:)(?:deploy|diff)$/;
 
 function flagsOf({ baseFlags, flags }: Command.Class): Command.Class['flags'] {
   return { ...baseFlags, ...flags };
@@ -118,22 +121,37 @@ class CompleteCommand extends ClientCommand {
       ([name, { char }]) => previous === `--${name}` || previous === `-${char}`,
     )?.[1];
     if (previous === '--context') return contextNames();
+    const after = (...spellings: readonly string[]): string | undefined =>
+      words.find((_, at) => spellings.includes(words[at - 1] ?? ''));
+    const listed = () => this.#listedStacks(after('--compose-file', '-c'));
+    if (previous === '--stack' || previous === '--images-from') return listed();
     if (named?.type === 'option') return named.options ?? [];
     if (last.startsWith('-')) {
       const shown = Object.entries(flags).filter(([, { hidden }]) => hidden !== true);
       return [...shown.map(([name]) => `--${name}`), '--help'];
     }
     if (id === 'context:use' || id === 'context:rm') return contextNames();
-    const names = NAMES[kindOfArgument(id, words)];
+    const kind = kindOfArgument(id, words);
+    const names = NAMES[kind];
     if (names === undefined || NAMELESS.test(id)) return [];
-    const after = (...spellings: readonly string[]): string | undefined =>
-      words.find((_, at) => spellings.includes(words[at - 1] ?? ''));
+    const stacks = kind === 'stack' ? await listed() : [];
+    if (stacks.length > 0 && READS_FILES.test(id)) return stacks;
     const typed = {
       socket: after('--socket', '-s') ?? given.socket,
       context: after('--context') ?? given.context,
     };
     // Without a manager there are no names, and Tab is no place to say so.
-    return namesIn(typed, names).catch(() => []);
+    return [...stacks, ...(await namesIn(typed, names).catch(() => []))];
+  }
+
+  /** The names in `x-skein.stacks`. Tab is no place to report an invalid file either. */
+  async #listedStacks(file: string | undefined): Promise<readonly string[]> {
+    if (file === '-') return [];
+    const flags = file === undefined ? {} : { 'compose-file': [file] };
+    return await Summaries.open(flags, this.terminal, true).then(
+      ({ list }) => list?.names ?? [],
+      () => [],
+    );
   }
 }
 

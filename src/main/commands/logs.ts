@@ -1,6 +1,7 @@
 /** `skein logs`. */
 import { Args, Flags } from '@oclif/core';
 import { LogsCommand, logsFlags } from '../cli/base-commands/logs-command.ts';
+import { Summaries } from '../cli/project-summaries.ts';
 
 export class SearchLogsCommand extends LogsCommand {
   static override summary = 'Search the logs of all services, including tasks that are gone';
@@ -24,15 +25,20 @@ export class SearchLogsCommand extends LogsCommand {
   };
 
   static override flags = {
-    stack: Flags.string({ description: 'Show only lines of this stack' }),
+    stack: Flags.string({
+      description:
+        'Show only lines of this stack (default without services: the chosen one of x-skein.stacks)',
+    }),
     ...logsFlags,
   };
 
   async run(): Promise<void> {
     const { argv, flags } = await this.parse(SearchLogsCommand);
+    const isOpen = flags.stack === undefined && argv.length === 0;
+    const stack = isOpen ? (await Summaries.open(flags, this.terminal)).list?.chosen : flags.stack;
     await this.showLogs(flags, (show) =>
-      this.withTargets(flags, argv.map(String), (cluster, references) =>
-        show(cluster, { references, stack: flags.stack }),
+      this.withTargets({ ...flags, stack }, argv.map(String), (cluster, references) =>
+        show(cluster, { references, stack }),
       ),
     );
   }

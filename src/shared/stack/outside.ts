@@ -27,6 +27,11 @@ export type FileContext = {
   readonly envFiles?: readonly string[];
   /** For files with `x-skein.variables: cluster`, which are otherwise refused. With `ignored` they read `.env`. */
   readonly stored?: StoredVariables | 'ignored';
+  /** Set if `x-skein.stacks` has chosen the files. Files with that key are otherwise refused. */
+  readonly listed?: {
+    /** The absolute paths of the env files that belong to other stacks, which may include `.env`. */
+    readonly foreignEnvFiles: readonly string[];
+  };
 };
 
 /** Where a project's Compose files are on this machine. */
@@ -34,6 +39,8 @@ export type LocalProject = {
   readonly directory: string;
   /** Whether they have `x-skein.variables: cluster`, also if this command reads `.env`. */
   readonly hasStoredVariables: boolean;
+  /** As in `FileContext.listed`. */
+  readonly foreignEnvFiles?: readonly string[];
 };
 
 /** An `env_file` or `label_file` of a service. */
@@ -126,7 +133,8 @@ export class Outside {
   }
 
   get project(): LocalProject {
-    return { directory: this.pathOf('.'), hasStoredVariables: this.#hasStoredVariables };
+    const directory = this.pathOf('.');
+    return { directory, hasStoredVariables: this.#hasStoredVariables, ...this.#around.listed };
   }
 
   /** Notes that a variable selects the stack or its cluster. False if its only value is in `.env` or stored. */
@@ -160,8 +168,23 @@ export class Outside {
     return this.pathOf(name) === this.pathOf('.env');
   }
 
+  /** Whether `x-skein.stacks` gives this env file to other stacks only. */
+  isForeign(name: string): boolean {
+    if (this.#stored !== undefined && this.isDotEnv(name)) return false;
+    const { listed, isSameFile } = this.#around;
+    return (listed?.foreignEnvFiles ?? []).some(
+      (path) => path === this.pathOf(name) || isSameFile?.(path, this.pathOf(name)) === true,
+    );
+  }
+
   /** The file on this machine may have the values of another stack. @throws SyntaxProblem */
   refuseDotEnv(name: string): void {
+    if (this.isForeign(name)) {
+      throw new SyntaxProblem(
+        `cannot use the file ${name}: it is not this stack's env_file in x-skein.stacks, so it may have another stack's passwords; ` +
+          "name the stack's own file instead, or use stored variables",
+      );
+    }
     if (this.#stored === undefined) return;
     const fix = 'pass them with "env_file: .env"';
     if (this.isDotEnv(name))

@@ -191,13 +191,18 @@ export abstract class ClientCommand extends OutputCommand {
   /** Replaces the short names in place. Returns the socket of the cluster, which they can select. */
   async #expandNames(parsed: Parsed): Promise<string> {
     const words = namingWords(parsed, this.#names);
-    const short = await ShortNames.among(words, {}, this.terminal);
+    const short = await ShortNames.among(words, {}, this.terminal, this.stacksIn(parsed));
     const context = await short.context({}, (ofFile) => this.selection(ofFile));
     const { socket } = await this.selectCluster(context);
     if (short.isEmpty) return socket;
     const full = await withCluster(socket, (cluster) => short.expand(cluster));
     for (const word of words) word.replace(full.get(word) ?? word.text);
     return socket;
+  }
+
+  /** The stacks that the command line names. One that `x-skein.stacks` lists selects its cluster. */
+  protected stacksIn({ flags }: Partial<Parsed>): readonly string[] {
+    return typeof flags?.['stack'] === 'string' ? [flags['stack']] : [];
   }
 
   get #names(): typeof ClientCommand.names {

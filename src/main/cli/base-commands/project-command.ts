@@ -4,14 +4,17 @@ import { ClientCommand } from './client-command.ts';
 import { CommandError, ExitCode } from '../command-error.ts';
 import { type Clients, withCluster } from '../connection.ts';
 import type { ProjectFlags } from '../project.ts';
+import { Summaries } from '../project-summaries.ts';
 import type { Selection } from '../remote/selection.ts';
-import { readProject, ShortNames, type Word } from '../short-names.ts';
+import { ShortNames, type Word } from '../short-names.ts';
 
 export type StackSelection = {
   readonly stack: string;
   readonly socket: string;
   /** Absent without Compose files, or if the command has not read them. */
   readonly project?: ProjectSummary | undefined;
+  /** Whether the files have `x-skein.stacks`, and it lacks this stack. */
+  readonly isUnlisted?: boolean;
 };
 
 export abstract class ProjectCommand extends ClientCommand {
@@ -23,7 +26,8 @@ export abstract class ProjectCommand extends ClientCommand {
     name: string | undefined,
     isAnyOwn = flags['compose-file'] !== undefined,
   ): Promise<StackSelection> {
-    const project = await readProject(flags, this.terminal, name === undefined);
+    const summaries = await Summaries.open(flags, this.terminal, name === undefined);
+    const project = await summaries.of(name);
     const stack = name ?? project?.stack;
     if (stack === undefined) {
       throw new CommandError(
@@ -31,34 +35,39 @@ export abstract class ProjectCommand extends ClientCommand {
         ExitCode.USAGE,
       );
     }
-    const isOwn = stack === project?.stack || isAnyOwn;
+    const { list } = summaries;
+    const isUnlisted = list?.has(stack) === false;
+    const isOwn = (isUnlisted ? stack === list.chosen : stack === project?.stack) || isAnyOwn;
     return {
       stack,
       project,
+      isUnlisted,
       socket: (await this.selectCluster(isOwn ? project?.context : undefined)).socket,
     };
   }
 
-  /** Like `selectStack`, but with a name alone the command means the same in every directory. */
+  /** Like `selectStack`, but with a name alone only `x-skein.stacks` can select another cluster. */
   protected async selectListedStack(
     flags: ProjectFlags,
     name: string | undefined,
   ): Promise<StackSelection> {
-    return name === undefined || flags['compose-file'] !== undefined
-      ? this.selectStack(flags, name)
-      : { socket: (await this.selectCluster()).socket, stack: name };
+    if (name === undefined || flags['compose-file'] !== undefined)
+      return this.selectStack(flags, name);
+    const short = await ShortNames.among([], flags, this.terminal, [name]);
+    const context = await short.context(flags, (ofFile) => this.selection(ofFile));
+    return { socket: (await this.selectCluster(context)).socket, stack: name };
   }
 
   /** Connects, and calls `use` with the full names of these objects. A string is a service or a task. */
   protected async withTargets<T>(
-    flags: ProjectFlags,
+    flags: ProjectFlags & { readonly stack?: string | undefined },
     targets: readonly (string | Word)[],
     use: (cluster: Clients, names: readonly string[], selection: Selection) => Promise<T>,
   ): Promise<T> {
     const words = targets.map((target): Word =>
       typeof target === 'string' ? { form: 'service', text: target } : target,
     );
-    const short = await ShortNames.among(words, flags, this.terminal);
+    const short = await ShortNames.among(words, flags, this.terminal, this.stacksIn({ flags }));
     const context = await short.context(flags, (ofFile) => this.selection(ofFile));
     const selection = await this.selectCluster(context);
     return withCluster(selection.socket, async (cluster) => {

@@ -37,6 +37,8 @@ export abstract class VariablesCommand extends ProjectCommand {
     const selection = await this.selectStack(flags, flags.stack, true);
     const problem = stackNameProblem(selection.stack);
     if (problem !== undefined) throw new CommandError(problem, ExitCode.USAGE);
+    if (selection.isUnlisted === true)
+      this.terminal.err(`Warning: x-skein.stacks does not list stack ${selection.stack}\n`);
     return selection;
   }
 

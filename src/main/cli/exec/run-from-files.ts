@@ -21,9 +21,10 @@ import { CommandError } from '../command-error.ts';
 import { builtImageOf } from '../images/run-image.ts';
 import { withInterruptibleLock } from '../deploy/interruptible-lock.ts';
 import { namesText } from '../present/plan.ts';
-import { findComposeFiles, type ProjectFlags } from '../project.ts';
+import { findComposeFiles, mayListStacks, type ProjectFlags } from '../project.ts';
+import { refuseUnnamedOverride } from '../project-sources.ts';
 import { requireUnchanged } from '../project-variables.ts';
-import { desiredStack, refuseUnnamedOverride } from '../stack-files.ts';
+import { desiredStack } from '../stack-files.ts';
 import { planStack, preparedStack } from '../deploy/stack-plan.ts';
 import { LockedStack, lockOptions } from '../deploy/stack-release.ts';
 import { DEFAULT_TIMEOUT } from '../service/flags.ts';
@@ -42,6 +43,8 @@ type Target = {
   readonly name: string;
   /** In the files. */
   readonly key: string;
+  /** Undefined for the files' default. */
+  readonly stack: string | undefined;
   readonly stored: Service | undefined;
 };
 
@@ -71,16 +74,19 @@ function plannedSpec({ steps }: Plan, name: string): ServiceSpec | undefined {
   return last && decodeSpec(ServiceSpec, last.spec);
 }
 
-/** The project's own cluster of `skein up` runs the override file, so a command there gets it too. */
+/** The project's own cluster of `skein up` runs the override file, so a command there gets it too. Returns whether it is that cluster. */
 export async function requireChosenFiles(
   flags: ProjectFlags,
   argv: readonly string[],
   socket: string,
-): Promise<void> {
+): Promise<boolean> {
   const [base, override] = findComposeFiles(flags) ?? [];
-  if (flags['compose-file'] !== undefined || override === undefined) return;
+  if (flags['compose-file'] !== undefined) return false;
+  if (override === undefined && !mayListStacks(flags)) return false;
   const record = await readRecord((await clusterFiles(base, undefined)).stateDir);
-  if (record?.socket !== resolve(socket)) refuseUnnamedOverride(flags, ['run'], argv);
+  const isLocal = record?.socket === resolve(socket);
+  if (!isLocal) refuseUnnamedOverride(flags, ['run'], argv);
+  return isLocal;
 }
 
 export class FileRun {
@@ -119,10 +125,10 @@ export class FileRun {
   }
 
   #read(): Promise<Files> {
-    const { key, stored } = this.#target;
+    const { key, stack } = this.#target;
     const flags = { ...this.#flags, profile: [], targets: [key], strict: false };
     const variables = { cluster: this.#cluster, fetch: 'always' } as const;
-    return desiredStack(stored && stackOf(stored), flags, this.#terminal, variables);
+    return desiredStack(stack, flags, this.#terminal, variables);
   }
 
   /** The files, or why they cannot replace the deployed settings. A build needs less of them than a deploy. */

@@ -6,7 +6,7 @@ export const argument = (description: string) =>
   Args.string({ description, required: true, ignoreStdin: true });
 
 const STACK =
-  "Name of the stack (default: COMPOSE_PROJECT_NAME, the Compose file's name key, or its directory)";
+  "Name of the stack (default: COMPOSE_PROJECT_NAME, the only one in x-skein.stacks, or without that key the Compose file's name or directory)";
 
 export const stackArgument = Args.string({ description: STACK, ignoreStdin: true });
 

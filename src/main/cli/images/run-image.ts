@@ -7,8 +7,9 @@ import { stackOf } from '../../../shared/stack/labels.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import type { CreateRunRequest } from '../../../shared/wire/gen/runs.ts';
 import { CommandError } from '../command-error.ts';
-import { composeFiles, projectContext, type ProjectFlags } from '../project.ts';
-import { projectSources, wholeProject } from '../stack-files.ts';
+import type { ProjectFlags } from '../project.ts';
+import { projectSources, stackFiles } from '../project-sources.ts';
+import { wholeProject } from '../stack-files.ts';
 import type { Terminal } from '../terminal/terminal.ts';
 import { builtSpecs } from './stack-images.ts';
 
@@ -20,11 +21,12 @@ export async function builtImageOf(
 ): Promise<Pick<CreateRunRequest, 'image' | 'platforms'>> {
   const { name } = service.spec.annotations;
   const stack = stackOf(service);
-  const sources = await projectSources(composeFiles(files), files, terminal);
+  const chosen = await stackFiles(files, stack, terminal);
+  const sources = await projectSources(chosen, files, terminal);
   const options = { ...(stack !== undefined && { name: stack }), profiles: [] };
   const { result } = await wholeProject(
     sources[0].path,
-    { sources, around: projectContext(files), name: stack, cluster, fetch: 'needed' },
+    { sources, around: chosen.around, name: stack, cluster, fetch: 'needed' },
     (around) => readBuilds(sources, around, options),
   );
   const { builds, notes, images } = result;

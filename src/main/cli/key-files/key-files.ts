@@ -1,4 +1,4 @@
-/** Finds the files that must reach no image and no sent directory: the cluster's keys, and a replaced `.env` (KEYF1, KEYF2). */
+/** Finds the files that must reach no image and no sent directory: the cluster's keys, and env files that are not the stack's (KEYF1, KEYF2). */
 import { existsSync, globSync, readdirSync, readFileSync, realpathSync, statSync } from 'node:fs';
 import { basename, dirname, join, relative, resolve } from 'node:path';
 import { utf8Text } from '../../../shared/kit/text-encoding.ts';
@@ -102,17 +102,23 @@ function secretsOf(path: string): readonly string[] {
   );
 }
 
-async function replacedDotEnv(project: LocalProject): Promise<readonly KeyFile[]> {
-  if (!project.hasStoredVariables) return [];
-  const path = realPathOf(join(project.directory, '.env'));
-  if (existsSync(path)) {
-    // A Python environment may have this name, and Compose's own settings are no secrets.
-    const text = new TextDecoder().decode(contentIfFile(path));
-    if ([...rawVariablesOf(text, () => undefined).keys()].every(isComposeSetting)) return [];
-    const tracked = ['--literal-pathspecs', 'ls-files', '-z', '--', basename(path)];
-    if ((await listFromGit(dirname(path), tracked)).length > 0) return [];
-  }
-  return [{ path, isDotEnv: true }];
+/** A missing file counts, because an earlier deploy may have sent it. */
+async function mayHaveSecrets(path: string): Promise<boolean> {
+  if (!existsSync(path)) return true;
+  // A Python environment may be called `.env`, and Compose's own settings are no secrets.
+  const text = new TextDecoder().decode(contentIfFile(path));
+  if ([...rawVariablesOf(text, () => undefined).keys()].every(isComposeSetting)) return false;
+  const tracked = ['--literal-pathspecs', 'ls-files', '-z', '--', basename(path)];
+  return (await listFromGit(dirname(path), tracked)).length === 0;
+}
+
+/** The `.env` that stored variables replace, and the env files of the project's other stacks. */
+async function envFilesOf(project: LocalProject): Promise<readonly KeyFile[]> {
+  const replaced = project.hasStoredVariables ? [realPathOf(join(project.directory, '.env'))] : [];
+  const files: KeyFile[] = [];
+  for (const path of new Set([...replaced, ...(project.foreignEnvFiles ?? []).map(realPathOf)]))
+    if (await mayHaveSecrets(path)) files.push({ path, isDotEnv: replaced.includes(path) });
+  return files;
 }
 
 /**
@@ -132,6 +138,6 @@ export async function keyFilesOf(
   const keys = new Set([...clusterFiles].flatMap(secretsOf).map(realPathOf));
   return [
     ...Array.from(keys, (path) => ({ path, isDotEnv: false })),
-    ...(await replacedDotEnv(project)).filter(({ path }) => !keys.has(path)),
+    ...(await envFilesOf(project)).filter(({ path }) => !keys.has(path)),
   ];
 }

@@ -12,6 +12,7 @@ import { readDesired } from '../../../shared/stack/read.ts';
 import { CommandError, reading } from '../command-error.ts';
 import { type ClusterRecord, readRecord, stateDirFor } from './state.ts';
 import { COMPOSE_NAMES, overridesOf } from '../project.ts';
+import { fileSource, stackListIn } from '../project-sources.ts';
 
 /** Looked for in the current directory if no file is named. */
 const NAMES = ['cluster.yaml', ...COMPOSE_NAMES];
@@ -69,8 +70,13 @@ export function desiredCluster(
   { path, sources, kind }: ClusterFiles,
   builds?: BuildScope,
 ): DesiredCluster {
+  const [first] = sources;
+  const named = sources.map((source) => source.path);
+  const list = stackListIn(first, { 'compose-file': named, 'env-file': [], isLocal: true });
+  const { paths, around = machine } = list?.filesOf(undefined) ?? {};
+  const all = paths ? ([first, ...paths.slice(1).map(fileSource)] as const) : sources;
   try {
-    return readDesired(sources, { ...machine, stored: 'ignored' }, kind, builds);
+    return readDesired(all, { ...around, stored: 'ignored' }, kind, builds);
   } catch (error) {
     if (error instanceof ConfigError)
       throw new CommandError([`${path} is invalid`, ...error.message.split('\n')]);

@@ -282,7 +282,7 @@ test('[ENV9] a run of a service that is not deployed gets them', async (t) => {
   const { socket, file, write, importText } = await open(t);
   await write('.env', 'SECRET_1=laptop');
   await importText('SECRET_1=live');
-  const target = { name: 'shop_web', key: 'web', stored: undefined };
+  const target = { name: 'shop_web', key: 'web', stack: undefined, stored: undefined };
   const flags = { 'compose-file': [file], build: false, 'no-deps': false, isRemote: false };
   const { spec } = await withCluster(socket, (cluster) =>
     new FileRun(cluster, target, flags, new FakeTerminal()).settings(),

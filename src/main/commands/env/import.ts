@@ -11,7 +11,7 @@ import { CommandError, reading } from '../../cli/command-error.ts';
 import { yesFlag } from '../../cli/confirm.ts';
 import { argument } from '../../cli/flags/arguments.ts';
 import { machine } from '../../cli/machine.ts';
-import { whole } from '../../cli/stack-files.ts';
+import { whole } from '../../cli/project-sources.ts';
 
 /** Its references are looked up among the file's literal values. */
 function projectNameIn(all: ReadonlyMap<string, Definition>): string | undefined {

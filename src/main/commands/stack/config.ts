@@ -3,9 +3,9 @@ import { Flags } from '@oclif/core';
 import { ClientCommand } from '../../cli/base-commands/client-command.ts';
 import { CommandError } from '../../cli/command-error.ts';
 import { stackFlag } from '../../cli/flags/arguments.ts';
-import { stackFileFlags, projectSources, wholeProject } from '../../cli/stack-files.ts';
+import { stackFileFlags, wholeProject } from '../../cli/stack-files.ts';
 import { wholeFile } from '../../../shared/stack/compose/whole-file.ts';
-import { composeFiles, projectContext } from '../../cli/project.ts';
+import { projectSources, stackFiles } from '../../cli/project-sources.ts';
 import { problemLines } from '../../../shared/stack/problems.ts';
 
 export class StackConfigCommand extends ClientCommand {
@@ -30,18 +30,18 @@ export class StackConfigCommand extends ClientCommand {
 
   async run(): Promise<void> {
     const { flags } = await this.parse(StackConfigCommand);
-    const paths = composeFiles(flags);
-    const sources = await projectSources(paths, flags, this.terminal);
+    const files = await stackFiles(flags, flags.stack, this.terminal);
+    const sources = await projectSources(files, flags, this.terminal);
     const options = {
       ...(flags.stack !== undefined && { name: flags.stack }),
       profiles: flags.profile,
       keepsVariables: flags['skip-interpolation'],
     };
-    const names = paths.join(', ');
+    const names = files.paths.join(', ');
     const cluster = (ofFile?: string) => this.selectCluster(ofFile);
     const { result } = await wholeProject(
       names,
-      { sources, around: projectContext(flags), name: flags.stack, cluster, fetch: 'needed' },
+      { sources, around: files.around, name: flags.stack, cluster, fetch: 'needed' },
       (around) => wholeFile(sources, around, options),
     );
     const { text, warnings, isInvalid } = result;

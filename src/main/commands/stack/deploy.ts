@@ -27,18 +27,13 @@ import { argumentDangers, recordedArguments } from '../../cli/deploy/build-argum
 import { withInterruptibleLock } from '../../cli/deploy/interruptible-lock.ts';
 import { planOf } from '../../cli/present/plan.ts';
 import { releaseText } from '../../cli/present/releases.ts';
-import { composeFiles, type ProjectFlags } from '../../cli/project.ts';
+import type { ProjectFlags } from '../../cli/project.ts';
+import { intendedProject, refuseUnnamedOverride } from '../../cli/project-sources.ts';
 import { requireUnchanged } from '../../cli/project-variables.ts';
 import { imagesFromFlag, promotedRelease, withImagesOf } from '../../cli/deploy/promotion.ts';
 import { resolveImageFlag } from '../../cli/service/image-digests.ts';
 import { withLogins } from '../../cli/service/registry-auth.ts';
-import {
-  desiredStack,
-  desiredStackFlags,
-  intendedProject,
-  printVariables,
-  refuseUnnamedOverride,
-} from '../../cli/stack-files.ts';
+import { desiredStack, desiredStackFlags, printVariables } from '../../cli/stack-files.ts';
 import { planStack } from '../../cli/deploy/stack-plan.ts';
 import { LockedStack, lockOptions, releaseFlags } from '../../cli/deploy/stack-release.ts';
 
@@ -52,7 +47,7 @@ export class StackDeployCommand extends ClientCommand {
 
   static override examples = [
     '<%= config.bin %> <%= command.id %>',
-    '<%= config.bin %> <%= command.id %> --atomic --env-file production.env --images-from shop-staging',
+    '<%= config.bin %> <%= command.id %> --atomic --images-from shop-staging shop',
     '<%= config.bin %> <%= command.id %> --service web --service worker',
     '<%= config.bin %> <%= command.id %> --compose-file compose.yaml shop',
     '<%= config.bin %> <%= command.id %> -c compose.yaml -c compose.production.yaml shop',
@@ -97,14 +92,14 @@ export class StackDeployCommand extends ClientCommand {
     const { terminal } = this;
     const options = lockOptions(terminal, flags);
     refuseUnnamedOverride(flags, this.words, this.argv);
-    const paths = composeFiles(flags);
     const written = await desiredStack(args.name, flags, terminal, {
       cluster: (ofFile) => this.selection(ofFile),
       fetch: flags['dry-run'] ? 'names' : 'always',
     });
+    const { paths } = written;
     const stack = written.owner.value;
     this.#target = { ...this.#target, stack };
-    if (args.name === undefined || flags['compose-file'] === undefined) {
+    if (args.name === undefined || paths.length !== flags['compose-file']?.length) {
       terminal.err(`Stack: ${stack} (${paths.join(', ')})\n`);
     }
     const selection = await this.selectCluster(written.context);
@@ -179,7 +174,7 @@ export class StackDeployCommand extends ClientCommand {
     name: string | undefined,
     flags: ProjectFlags,
   ): Promise<DeployTarget | undefined> {
-    const project = intendedProject(flags);
+    const project = intendedProject(flags, name);
     const stack = name ?? project?.stack;
     const { socket, addresses } = await this.selection(project?.context);
     // A jump host or an SSH agent can prompt even in batch mode, and a person should see a typo at once.

@@ -6,14 +6,10 @@ import { ClientCommand } from '../../cli/base-commands/client-command.ts';
 import { refuseDangerousFlag, reportDangers } from '../../cli/confirm.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { planOf } from '../../cli/present/plan.ts';
+import { refuseUnnamedOverride } from '../../cli/project-sources.ts';
 import { planStack } from '../../cli/deploy/stack-plan.ts';
 import { resolveImageFlag } from '../../cli/service/image-digests.ts';
-import {
-  desiredStack,
-  desiredStackFlags,
-  printVariables,
-  refuseUnnamedOverride,
-} from '../../cli/stack-files.ts';
+import { desiredStack, desiredStackFlags, printVariables } from '../../cli/stack-files.ts';
 
 export class StackDiffCommand extends ClientCommand {
   static override summary = 'Show what "skein stack deploy" would change';

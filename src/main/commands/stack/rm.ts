@@ -57,6 +57,10 @@ export class StackRmCommand extends ClientCommand {
     );
   }
 
+  protected override stacksIn({ argv = [] }: { readonly argv?: unknown[] }): readonly string[] {
+    return argv.map(String);
+  }
+
   async #remove(cluster: Cluster, stack: string): Promise<void> {
     const { services } = await resuming(cluster, () => cluster.control.ListServices({}), {});
     const volumes = ofStack(stack, services)

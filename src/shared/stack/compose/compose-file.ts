@@ -24,6 +24,7 @@ import { Diagnostics } from './diagnostics.ts';
 import { entriesOf, itemsOf, textOf, withEach, wordOf } from './trees.ts';
 import { mountOptionsIn } from './mount-options.ts';
 import { serviceVariablesIn } from './project/service-variables.ts';
+import { withoutStacksKey } from './project/stacks-key.ts';
 import { type ProjectTrees, unsetValuesIn } from './project/unset-values.ts';
 import { errorsIn } from './project/value-errors.ts';
 import { withIncludedContent, withVariableFiles } from './project/variable-files.ts';
@@ -70,7 +71,8 @@ export function loadComposeFiles(
   const { problems, notes } = diagnostics;
   const outside = new Outside(path, around, problems, notes);
   const files = new Files(outside, problems);
-  const parsed = sources.flatMap((source) => files.parse(source));
+  const written = sources.flatMap((source) => files.parse(source));
+  const parsed = withoutStacksKey(written, around);
   const keyErrors = applyVariablesKey(parsed, outside);
   if (keyErrors.length > 0) throw new ConfigError(keyErrors);
   const hasVariablesKey = parsed.some((file) => variablesKeyIn(file) !== undefined);

@@ -261,6 +261,7 @@ export const TOP_OWN_KEYS = [
   ...Object.keys(STACK_DATA.parts),
   'context',
   'variables',
+  'stacks',
   'manager',
   'workers',
 ];

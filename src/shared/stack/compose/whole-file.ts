@@ -67,13 +67,13 @@ export function wholeFile(
   );
   // Stored values belong to one stack, so they are not printed under the name of another.
   const isRenamed = options.name !== undefined || variablesKeyIn(whole) !== undefined;
-  const named = isRenamed ? withStackName(whole, loaded.stack) : whole;
+  const hasName = around.listed !== undefined || (isRenamed && entriesOf(whole).has('name'));
+  const named = hasName ? withStackName(whole, loaded.stack) : whole;
   return { text: yamlOf(withDollars(named)), warnings, isInvalid };
 }
 
 function withStackName(file: Tree, stack: string): Tree {
-  const name = entriesOf(file).get('name');
-  if (name === undefined) return file;
+  const name = entriesOf(file).get('name') ?? { place: file.place };
   return withEntries(file, [['name', { ...name, value: textAt(name.place, stack) }]]);
 }
 

@@ -183,7 +183,8 @@ export class Project {
   ): Environment {
     const own = new Map<string, string>();
     const scope = { first: outer.valueOf, last: (name: string) => own.get(name) };
-    for (const path of variableFiles ?? [join(folder, '.env')]) {
+    const defaults = [join(folder, '.env')].filter((path) => !this.#parts.outside.isForeign(path));
+    for (const path of variableFiles ?? defaults) {
       const file = { path, isRequired: variableFiles !== undefined, isRaw: false };
       for (const [name, value] of this.#parts.outside.variablesIn(file, place, scope)) {
         if (outer.valueOf(name) === undefined) own.set(name, value);

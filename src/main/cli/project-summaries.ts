@@ -1,0 +1,76 @@
+/** The names and context of a project's stacks, for commands that deploy nothing. It loads the parser on first use. */
+import type { ProjectSummary } from '../../shared/stack/compose/compose-file.ts';
+import { CommandError } from './command-error.ts';
+import {
+  findComposeFiles,
+  mayListStacks,
+  plainFiles,
+  type ProjectFlags,
+  type StackList,
+} from './project.ts';
+import type { Terminal } from './terminal/terminal.ts';
+
+export const isExplicit = (flags: ProjectFlags): boolean =>
+  (flags['compose-file'] ?? flags['env-file']) !== undefined;
+
+/** Invalid files are only a warning for a command that can do without them. */
+export class Summaries {
+  readonly flags: ProjectFlags;
+  readonly #terminal: Terminal;
+  readonly #isNeeded: boolean;
+  readonly #read = new Map<string | undefined, ProjectSummary | undefined>();
+  #list: StackList | undefined;
+  #isInvalid = false;
+
+  private constructor(flags: ProjectFlags, terminal: Terminal, isNeeded: boolean) {
+    this.flags = flags;
+    this.#terminal = terminal;
+    this.#isNeeded = isNeeded || isExplicit(flags);
+  }
+
+  static async open(flags: ProjectFlags, terminal: Terminal, isNeeded = false): Promise<Summaries> {
+    const summaries = new Summaries(flags, terminal, isNeeded);
+    if (!mayListStacks(flags)) return summaries;
+    const { readStackList } = await import('./project-sources.ts');
+    summaries.#list = await summaries.#unlessInvalid(() => readStackList(flags, terminal));
+    return summaries;
+  }
+
+  /** Undefined without `x-skein.stacks`. */
+  get list(): StackList | undefined {
+    return this.#list;
+  }
+
+  /** @param name matters only with `x-skein.stacks` @throws CommandError if that needs a name */
+  async of(name: string | undefined): Promise<ProjectSummary | undefined> {
+    const [flags, list] = [this.flags, this.#list];
+    if (list === undefined && this.#isInvalid) return undefined;
+    if (!isExplicit(flags) && findComposeFiles(flags) === undefined) return undefined;
+    const stack = list?.choose(name);
+    if (this.#read.has(stack)) return this.#read.get(stack);
+    const { projectSummary } = await import('./project-sources.ts');
+    const summary = await this.#unlessInvalid(() => {
+      const files = list?.summaryFilesOf(list.choose(name)) ?? plainFiles(flags);
+      return projectSummary(files, flags, this.#terminal);
+    });
+    this.#read.set(stack, summary);
+    return summary;
+  }
+
+  async ofEach(stacks: readonly string[]): Promise<readonly ProjectSummary[]> {
+    const all = await Promise.all(stacks.map((stack) => this.of(stack)));
+    return all.filter((summary) => summary !== undefined);
+  }
+
+  async #unlessInvalid<T>(read: () => Promise<T>): Promise<T | undefined> {
+    try {
+      return await read();
+    } catch (error) {
+      if (this.#isNeeded || !(error instanceof CommandError)) throw error;
+      const cause = error.lines.slice(0, 2).join(': ');
+      this.#terminal.err(`Warning: the Compose files are ignored: ${cause}\n`);
+      this.#isInvalid = true;
+      return undefined;
+    }
+  }
+}
