@@ -26,7 +26,7 @@ test("the project's own workflows pass actionlint", { skip }, () => {
 });
 
 test('the job that builds sets up emulation first, and the guide names the action', () => {
-  assert.match(workflow, /setup-qemu-action@[^]*stack deploy .* staging\.env/);
+  assert.match(workflow, /setup-qemu-action@[^]*skein deploy shop-staging /);
   assert.match(read('docs/guides/ci.md'), /docker\/setup-qemu-action/);
 });
 
@@ -39,6 +39,10 @@ test("the guide has the workflow's commands, variables and secrets", () => {
 });
 
 test('production is backed up before its deploy, unless a manual run skips that', () => {
-  assert.match(workflow, /backup create shop\n +if: .*!inputs\.skip_backup.*\n.* production\.env/);
+  assert.match(workflow, /backup create shop\n +if: .*!inputs\.skip_backup.*\n.* deploy shop /);
   assert.match(read('docs/guides/ci.md'), /skip_backup=true/);
+});
+
+test('a commit subject that begins with a hyphen is not taken for a flag', () => {
+  assert.deepEqual(workflow.match(/(?<=--message ")\S+/g), ['Deploy', 'Deploy']);
 });

@@ -51,7 +51,8 @@ function notesOf(files: readonly string[]): readonly string[] {
     values: new Map([['DB_PASSWORD', 'example']]),
   });
   const context = { environment: {}, readFile: () => Buffer.from('DB_PASSWORD=example\n'), stored };
-  return problemLines(readDesired([first, ...rest], context, 'compose').notes);
+  const listed = { foreignEnvFiles: [] };
+  return problemLines(readDesired([first, ...rest], { ...context, listed }, 'compose').notes);
 }
 
 test('a wrong command, flag, argument or key is noticed', async () => {

@@ -45,8 +45,8 @@ jobs:
           mkdir -p ~/.ssh
           echo "$KNOWN_HOSTS" >> ~/.ssh/known_hosts
           echo "$DEPLOY_KEY" > ~/.ssh/id_ed25519
-      - run: skein stack deploy --atomic --refuse-dangerous --env-file staging.env --message "$(git log -1 --format=%s)"
-      - run: skein run --env-file staging.env web -- wget -q -O - http://web:8000/
+      - run: skein deploy shop-staging --atomic --refuse-dangerous --message "Deploy $(git log -1 --format=%s)"
+      - run: skein run shop-staging_web -- wget -q -O - http://web:8000/
 
   production:
     needs: staging
@@ -58,4 +58,4 @@ jobs:
       # Remove this step if none of the stack's volumes has a backup setting.
       - run: skein backup create shop
         if: ${{ !inputs.skip_backup }}
-      - run: skein stack deploy --atomic --refuse-dangerous --env-file production.env --images-from shop-staging --message "$(git log -1 --format=%s)"
+      - run: skein deploy shop --atomic --refuse-dangerous --images-from shop-staging --message "Deploy $(git log -1 --format=%s)"

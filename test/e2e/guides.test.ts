@@ -107,7 +107,13 @@ async function uploads(reader: Reader): Promise<void> {
 }
 
 async function ci(reader: Reader): Promise<void> {
-  await reader.run('> production.env');
+  // No deploy may merge this file, which would stop both services.
+  await reader.write(
+    'compose.override.yaml',
+    'services: { web: { command: [exit] }, db: { command: [exit] } }\n',
+  );
+  await reader.upTo('skein deploy shop-staging');
+  await reader.type('skein deploy', { code: 2, prints: /cannot choose a stack/ });
   await reader.type(`git init -qb main; ${COMMIT}`);
   await reader.upTo('--atomic');
   await reader.type(
@@ -126,7 +132,7 @@ async function staging(reader: Reader): Promise<void> {
   // Types the password at the prompt.
   const typist = '#!/bin/sh\necho tea | /usr/bin/htpasswd -i "$@"\n';
   await reader.lab.laptop.write('/usr/local/bin/htpasswd', typist, '755');
-  await reader.run('stack deploy', { isDangerous: true });
+  await reader.run('deploy shop-staging', { isDangerous: true });
   await reader.type(COMMIT);
   await reader.run('service start');
   await assertStagingIsProtected(reader);
@@ -137,18 +143,18 @@ async function staging(reader: Reader): Promise<void> {
 async function variables(reader: Reader): Promise<void> {
   await reader.type('git clone -q . ~/teammate');
   await reader.run('env ls', { prints: /DB_PASSWORD .* ago/ });
-  await reader.type('cd ~/teammate; skein stack deploy', {
+  await reader.type('cd ~/teammate; skein stack deploy shop', {
     prints: /^(?![^]*(?:secret|service shop_db))[^]*1 from the cluster/,
   });
   await assertOwnPasswords(reader);
 }
 
-/** Commits new code, and runs the two deploys of the CI guide, with the flags that the staging guide adds. */
+/** Commits new code, and runs the two deploys of the CI guide. */
 async function push(reader: Reader): Promise<void> {
   const [first, second] = stepsToRun('ci').filter(({ text }) => text.includes('--atomic'));
   assert.ok(first !== undefined && second !== undefined);
   await reader.type(CHANGE);
-  await reader.type(`${first.text} -c compose.yaml -c staging.yaml`, JOBS.staging);
+  await reader.type(first.text, JOBS.staging);
   await reader.type(second.text, JOBS.production);
 }
 
@@ -173,8 +179,8 @@ async function production(reader: Reader): Promise<void> {
 }
 
 async function failingTask(reader: Reader): Promise<void> {
-  await reader.type('skein exec web -- touch /app/uploads/index.json');
-  await reader.type('skein service stop web; skein service start --detach web');
+  await reader.type('skein exec shop_web -- touch /app/uploads/index.json');
+  await reader.type('skein service stop shop_web; skein service start --detach shop_web');
   await reader.run('problems', { code: 1, prints: /crashing/, waits: true });
   await reader.run('service ps', { prints: /failed/ });
   await reader.run('logs --previous', { prints: /index\.json/ });
@@ -187,7 +193,7 @@ async function badReleases(reader: Reader): Promise<void> {
   await reader.type(BREAK);
   await reader.run('stack deploy', { code: 5, prints: /Error: broken/ });
   await reader.type("sed -i '1d; s/version 2/wrong prices/' server.js");
-  await reader.type('skein deploy --message "New prices"');
+  await reader.type('skein deploy shop --message "New prices"');
   await reader.run('stack rollback shop');
   await reader.type('git checkout -q server.js');
   await reader.type(`${VISIT}/cart`, { prints: /version 2/ });
@@ -223,8 +229,8 @@ async function somethingIsWrong(reader: Reader): Promise<void> {
   await lostServer(reader);
   const points = await reader.type('skein backup ls -q shop');
   reader.placeholders.set('ID', points.trim().split('\n').at(-1) ?? '');
-  await reader.type("skein exec db -- psql -U shop -c 'delete from orders'");
-  await reader.type('skein exec web -- rm /app/uploads/tea.txt');
+  await reader.type("skein exec shop_db -- psql -U shop -c 'delete from orders'");
+  await reader.type('skein exec shop_web -- rm /app/uploads/tea.txt');
   await reader.run('service start');
   await assertData(reader, 'shop');
 }

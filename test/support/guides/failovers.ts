@@ -16,16 +16,16 @@ import {
   WAIT_MS,
 } from '../three-hosts/scenario.ts';
 import { until } from '../until.ts';
-import { readGuide } from './pages.ts';
+import { COMPOSE_FILE } from './production.ts';
 import { hostDate } from '../../../src/shared/model/host-time.ts';
 
 const FAILOVERS = 10;
 
 /** Each replica keeps taking orders: it stores a file, and then the row that names it. */
 const PROJECT = {
-  'compose.yaml': /^# compose\.yaml\n[^`]+/m.exec(readGuide('production'))?.[0] ?? assert.fail(),
+  'compose.yaml': COMPOSE_FILE.replace('example.com', 'example.test'),
   'timers.yaml': 'x-skein: { copies: { every: 10s, after: 30s } }\n',
-  '.env': 'DB_PASSWORD=example\nSHOP_HOST=shop.example.test\n',
+  '.env': 'DB_PASSWORD=example\n',
   Dockerfile: 'FROM postgres:15-alpine\nCOPY start /start\nCMD ["sh", "/start"]\n',
   start: `orders() {
   echo 'create table if not exists orders (file text);'
