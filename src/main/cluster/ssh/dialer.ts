@@ -9,6 +9,7 @@ import { type ChannelTarget, dial } from '../rpc/connection.ts';
 import { subjectField } from '../../base/x509/chains.ts';
 import type { SshAddress } from './address.ts';
 import { configOf } from './config.ts';
+import { noteFailedLogin } from './failed-logins.ts';
 import { dialStdioFailure } from './failures.ts';
 import { inheritsJumpHost } from './learned.ts';
 import { type Login, logInIfNeeded } from './login.ts';
@@ -68,7 +69,10 @@ function untilMarker(
       }
     };
     stream.on('data', onData);
-    void exited.then((exit) => reject(unavailable(address, dialStdioFailure(address, exit))));
+    void exited.then((exit) => {
+      if (!seen.includes(STDIO_MARKER)) noteFailedLogin(address, exit);
+      return reject(unavailable(address, dialStdioFailure(address, exit)));
+    });
   });
 }
 

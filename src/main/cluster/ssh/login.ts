@@ -7,8 +7,9 @@ import { randomUUID } from 'node:crypto';
 import { closeSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { isatty } from 'node:tty';
-import type { SshAddress } from './address.ts';
+import { addressText, type SshAddress } from './address.ts';
 import { askSsh, configOf, type SshConfig } from './config.ts';
+import { hasFailedLogin, noteFailedLogin, recentFailure } from './failed-logins.ts';
 import { type Exit, SSH_FAILED } from './failures.ts';
 import { showMessages } from './messages.ts';
 import { sharingDirectory, sshArguments } from './session.ts';
@@ -86,9 +87,13 @@ async function ensureShared(
   if (directory === undefined) return undefined;
   const isOpen = (await askSsh(['-O', 'check', ...sshArguments(address, {})])) !== undefined;
   if (isOpen) return undefined;
+  const recent = recentFailure(address);
+  if (recent !== undefined) return recent;
   const login = lastLogin.then(() => openShared(address, config, directory, signal));
   lastLogin = Promise.allSettled([login]);
-  return login;
+  const failure = await login;
+  if (failure !== undefined) noteFailedLogin(address, failure);
+  return failure;
 }
 
 /** Sessions that start together prompt once. */
@@ -103,18 +108,19 @@ async function logInWith(
   config: SshConfig,
   signal?: AbortSignal,
 ): Promise<Login> {
+  const key = addressText(address);
   const opened =
-    opening.get(address.text) ??
-    ensureShared(address, config, signal).finally(() => opening.delete(address.text));
-  opening.set(address.text, opened);
+    opening.get(key) ?? ensureShared(address, config, signal).finally(() => opening.delete(key));
+  opening.set(key, opened);
   return { ...config, failure: await opened };
 }
 
-/** For a caller that opens one session at a time. It saves round trips where that session loses no prompt. */
+/** For a caller that opens one session at a time. It saves round trips where that session loses no prompt, and needs no pause. */
 export async function logInIfNeeded(
   address: SshAddress,
   config: SshConfig,
   signal: AbortSignal,
 ): Promise<Login> {
-  return isatty(2) || config.hasProxyCommand ? logInWith(address, config, signal) : config;
+  const isNeeded = isatty(2) || config.hasProxyCommand || hasFailedLogin(address);
+  return isNeeded ? logInWith(address, config, signal) : config;
 }
