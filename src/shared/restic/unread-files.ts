@@ -6,7 +6,8 @@ type Run = (
   command: readonly string[],
 ) => Promise<{ readonly lines: readonly string[]; readonly messages: readonly string[] }>;
 
-const GONE = /: (?:no such file or directory|not a directory)$/i;
+/** The `stat` of uutils appends the error's number. */
+const GONE = /: (?:no such file or directory|not a directory)(?: \(os error \d+\))?$/i;
 const ITEMS_MAX = 100_000;
 /** Paths have up to 4 KiB, and a command line at least 128 KiB. */
 const ITEMS_PER_COMMAND = 30;

@@ -65,6 +65,10 @@ for each in $(ls ${TRAFFIC_DIR} 2>/dev/null | grep '\\.listeners$' | cut -d. -f1
   fi
 done`;
 
+/** The `install` of uutils fails for a running binary that was replaced, if the target exists. */
+const copyBinary = (name: string): string =>
+  `rm -f ${WORK_DIR}/${name}; install -m 755 "$binary" ${WORK_DIR}/${name}`;
+
 export class UpgradeHost extends ClaimedHost {
   /** Changes nothing. @throws CommandError if the node runs in another way */
   async inspect(): Promise<Installation> {
@@ -111,7 +115,7 @@ ${passphrase} | ${shellQuote(path)} cluster backup ${CLUSTER_FILE} --passphrase-
   async stage(upload: Package): Promise<Binary> {
     const script = `${this.asOwner}
 mkdir -p ${WORK_DIR}
-install -m 755 "$binary" ${WORK_DIR}/next
+${copyBinary('next')}
 binary=${WORK_DIR}/next
 ${DESCRIBE}`;
     const output = await stagePackage(this.address, upload, script);
@@ -126,7 +130,7 @@ ${DESCRIBE}`;
   /** @param unlockKey empty without autolock */
   async switchBinary(job: Omit<Switch, 'address'>, unlockKey: string): Promise<JobResult> {
     const script = `${this.asOwner}
-${job.isUndo ? '' : `${FIND_BINARY}\ninstall -m 755 "$binary" ${WORK_DIR}/previous`}
+${job.isUndo ? '' : `${FIND_BINARY}\n${copyBinary('previous')}`}
 cd ${RUN_DIR}
 rm -f result log
 printf %s ${shellQuote(switchScript({ ...job, address: this.address }))} >switch
