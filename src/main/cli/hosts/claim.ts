@@ -69,6 +69,12 @@ owner=$(cat ${RUN_DIR}/owner) || { echo 'the host has rebooted; run the command 
     await this.run('continue the upgrade', this.asOwner);
   }
 
+  /** False after a reboot, until another run claims the host. */
+  async isTakenOver(): Promise<boolean> {
+    const script = `[ ! -e ${RUN_DIR}/owner ] || [ "$(cat ${RUN_DIR}/owner)" = ${this.#owner} ] || echo other=yes`;
+    return valueOf(await this.run('continue the upgrade', script), 'other') !== '';
+  }
+
   /** Undefined while a job runs, or the host shuts down. */
   async jobResult(): Promise<JobResult | undefined> {
     const output = await this.run('follow the upgrade', JOB_STATUS);

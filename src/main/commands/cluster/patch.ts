@@ -24,7 +24,7 @@ export class ClusterPatchCommand extends ClientCommand {
     'Works over SSH, on Debian and Ubuntu. A server is due if apt would upgrade a package, or if ' +
     'packages have changed since its boot. After a plan, each one is drained, upgraded and rebooted, ' +
     'and the next waits until the cluster is as good as before. Data moves at most once, to its ' +
-    'standby; other data waits for its server. The first failure stops the run. Run the command again to continue.';
+    'standby; other data waits for its server. The first failure stops the run, and a server that works takes tasks again. Run the command again to continue.';
 
   static override examples = [
     '<%= config.bin %> <%= command.id %>',
@@ -66,7 +66,7 @@ export class ClusterPatchCommand extends ClientCommand {
     await withCluster(flags.socket, async (cluster) => {
       const hosts = await findHosts(cluster, options);
       const shown = await makePlan(cluster, hosts, options);
-      this.terminal.out(planText(shown.plan, shown.state, hosts.skipped, this.terminal.columns));
+      this.terminal.out(planText(shown, hosts.skipped, this.terminal.columns));
       if (shown.plan.steps.length === 0) return this.print('No server is due.');
       if (flags['dry-run']) {
         process.exitCode = ExitCode.FAILED;

@@ -34,6 +34,7 @@ import { ProblemTracker } from './tracker.ts';
 import { VolumeProblems } from './data/volumes.ts';
 import { tunnelProblems } from './network/tunnels.ts';
 import { oldNodes } from './nodes/old-nodes.ts';
+import { unfinishedPatches } from './nodes/unfinished-patches.ts';
 import { mixedVersions } from './nodes/versions.ts';
 import { dnsProblems } from './network/dns.ts';
 import { missingSshKeys } from './nodes/ssh-keys.ts';
@@ -52,6 +53,7 @@ const sourcesOf = (context: ProblemsContext, hosts: Hosts): readonly ProblemSour
   nodeFaults(context),
   oldNodes(context),
   mixedVersions(context),
+  unfinishedPatches(context),
   new Certificates(context, hosts.agreedMs),
   new RouteCertificates(context, hosts.agreedMs),
   hosts,

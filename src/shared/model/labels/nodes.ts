@@ -24,6 +24,10 @@ export const NODES = {
   hasHostAccess: label('com.skein.host-access', ['engine'], {
     meaning: '`true` on workers that support host access',
   }),
+  patching: label('com.skein.patching', ['node'], {
+    meaning:
+      '[`skein cluster patch`](../reference/patch-rules.md#what-to-do-after-a-failure) has not finished this server. The command sets it to the time every 20 seconds',
+  }),
   localManager: label('com.skein.local-manager', ['node'], {
     feature: 'local-managers',
     meaning:

@@ -121,6 +121,7 @@ const CLASSES = {
   program: SYMPTOM,
   'old-version': ORDINARY,
   'mixed-versions': ORDINARY,
+  'patch-unfinished': STANDING,
   quorum: { ...SYMPTOM, rank: 'first' },
   certificate: ORDINARY,
   'route-certificate': ORDINARY,

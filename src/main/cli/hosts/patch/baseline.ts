@@ -92,6 +92,12 @@ export const whyServicesWorse = (baseline: Baseline, state: State): string | und
     .map((each) => whyShort(each) ?? whyUnanswered(each))
     .find(Boolean);
 
+/** Names a service that has lost tasks. A global service wants no task on a drained node, but may have had no other. */
+export const whyMissed = (baseline: Baseline, state: State): string | undefined =>
+  expectedOf(baseline, state)
+    .map(({ before, now }) => whyShort({ before, now: { ...now, wanted: now.wanted || 1 } }))
+    .find(Boolean);
+
 export function whyNodeWorse(
   ports: readonly Port[],
   state: State,

@@ -3,8 +3,9 @@ import type { Cluster } from '../../../../shared/client/cluster.ts';
 import { readReports } from '../../../../shared/client/data-notes.ts';
 import { activateNode, pauseNode } from '../../../../shared/client/operator.ts';
 import { moveTasks, planRebalance } from '../../../../shared/client/rebalance.ts';
+import { LABELS } from '../../../../shared/model/labels/table.ts';
 import { startsFirst } from '../../../../shared/model/services/routed-updates.ts';
-import { Code, hasCode } from '../../../../shared/rpc/errors.ts';
+import { Code, hasCode, retryingConflicts, unless } from '../../../../shared/rpc/errors.ts';
 import { NodeSpecAvailability } from '../../../../shared/wire/gen/specs.ts';
 import { combined, CommandError } from '../../command-error.ts';
 import { drainRecords } from '../../dns/wait.ts';
@@ -12,12 +13,22 @@ import type { Terminal } from '../../terminal/terminal.ts';
 import { VolumeWatch } from '../../volume/follow.ts';
 import { CALL } from '../readiness.ts';
 import { readState, type State } from './state.ts';
+import { isTransient } from './waits.ts';
+
+/** A third of the silence after which the managers report an unfinished patch. */
+const RENEW_MS = 20_000;
+const MARK = LABELS.patching.key;
 
 export type Control = {
   readonly clock: Cluster['clock'];
   read(): Promise<State>;
   /** @throws CommandError if the leader refuses it */
   beginMove(volumeId: string, nodeId: string): Promise<void>;
+  /** False if the move has ended, or the volume's home has already changed. */
+  cancelMove(volumeId: string): Promise<boolean>;
+  /** Labels the node as being patched, and renews the label until the result is disposed of (PAT13). */
+  mark(nodeId: string): Promise<Disposable>;
+  unmark(nodeId: string): Promise<void>;
   /** Waits until the node is out of the managed DNS records, and of the resolvers' caches. */
   withdraw(nodeId: string): Promise<void>;
   /** Leaves the volumes on the node. */
@@ -26,6 +37,45 @@ export type Control = {
   /** Names the services that start first, because a leader of version 0.7 would also move the others (PAT8). */
   rebalance(): Promise<void>;
 };
+
+/** @param change gets the label's value; undefined stands for no label */
+const changeMark = (
+  { control }: Cluster,
+  nodeId: string,
+  change: (value: string | undefined) => string | undefined,
+): Promise<void> =>
+  retryingConflicts(async () => {
+    const { node } = (await unless(Code.NOT_FOUND, control.GetNode({ nodeId }, CALL))) ?? {};
+    if (node === undefined) return;
+    const { annotations } = node.spec;
+    const { [MARK]: old, ...others } = annotations.labels;
+    const value = change(old);
+    if (value === old) return;
+    const labels = value === undefined ? others : { ...others, [MARK]: value };
+    const spec = { ...node.spec, annotations: { ...annotations, labels } };
+    await control.UpdateNode({ nodeId, nodeVersion: node.meta.version, spec }, CALL);
+  });
+
+async function mark(cluster: Cluster, nodeId: string): Promise<Disposable> {
+  const { clock } = cluster;
+  const now = (): string => new Date(clock.nowMs()).toISOString();
+  await changeMark(cluster, nodeId, now);
+  const stop = new AbortController();
+  const renew = async (): Promise<void> => {
+    while (!stop.signal.aborted) {
+      try {
+        await clock.sleep(RENEW_MS, stop.signal);
+        // A run that has taken over may have finished the server.
+        await changeMark(cluster, nodeId, (value) => value && now());
+      } catch (error) {
+        // The managers may be rebooting.
+        if (!stop.signal.aborted && !isTransient(error)) throw error;
+      }
+    }
+  };
+  void renew();
+  return { [Symbol.dispose]: () => stop.abort() };
+}
 
 async function withdraw(cluster: Cluster, terminal: Terminal, nodeId: string, timeoutMs: number) {
   const watch = new VolumeWatch(cluster, terminal, { timeoutMs, quiet: false });
@@ -70,6 +120,10 @@ export const controlOf = (cluster: Cluster, terminal: Terminal, timeoutMs: numbe
       throw hasCode(error, Code.FAILED_PRECONDITION) ? new CommandError(error.message) : error;
     }
   },
+  cancelMove: async (id) =>
+    (await unless(Code.FAILED_PRECONDITION, cluster.volumes.Cancel({ id }, CALL))) !== undefined,
+  mark: (nodeId) => mark(cluster, nodeId),
+  unmark: (nodeId) => changeMark(cluster, nodeId, () => undefined),
   withdraw: (nodeId) => withdraw(cluster, terminal, nodeId, timeoutMs),
   beginDrain: async (nodeId) => {
     await cluster.volumes.Drain({ nodeId, leaveVolumes: true }, CALL);

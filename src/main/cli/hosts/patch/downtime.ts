@@ -1,5 +1,6 @@
-/** Measures for how long services have no ready task, from the states that a run reads about once a second. */
-import { isServing } from '../../../../shared/model/tasks/task-condition.ts';
+/** Measures for how long services are down for their visitors, from the states that a run reads about once a second. */
+import { isServing, isUp } from '../../../../shared/model/tasks/task-condition.ts';
+import type { ServiceCondition } from '../../../../shared/wire/gen/problems.ts';
 import { type Baseline, expectedOf } from './baseline.ts';
 import type { State } from './state.ts';
 import { exactSpanText } from '../../present/age.ts';
@@ -14,15 +15,19 @@ export class Downtime {
 
   /** @param lostNodeId a node that is about to reboot, and whose tasks may be the last that the leader hears of */
   observe(baseline: Baseline, state: State, nowMs: number, lostNodeId?: string): void {
-    const lost = state.tasks.filter(
-      (task) => task.nodeId === lostNodeId && isServing(task, undefined),
-    );
+    const nodes = new Map(state.nodes.map((node) => [node.id, node]));
+    const byService = Map.groupBy(state.tasks, ({ serviceId }) => serviceId);
+    const isDown = ({ serviceId, ready, endpoints }: ServiceCondition): boolean => {
+      const tasks = byService.get(serviceId) ?? [];
+      const lost = tasks.filter((task) => task.nodeId === lostNodeId && isServing(task, undefined));
+      // The last task of a route or port gets requests until it has ended, even after it was told to stop.
+      const answers =
+        endpoints.length > 0 &&
+        tasks.some((task) => task.nodeId !== lostNodeId && isUp(task, nodes.get(task.nodeId)));
+      return ready <= lost.length && !answers;
+    };
     const down = new Set(
-      expectedOf(baseline, state)
-        .filter(
-          ({ now }) => now.ready <= lost.filter((task) => task.serviceId === now.serviceId).length,
-        )
-        .map(({ now }) => now.name),
+      expectedOf(baseline, state).flatMap(({ now }) => (isDown(now) ? now.name : [])),
     );
     for (const name of down) this.#sinceMs.getOrInsert(name, nowMs);
     for (const [name, sinceMs] of this.#sinceMs) {
@@ -30,6 +35,11 @@ export class Downtime {
       this.#sinceMs.delete(name);
       this.#endedMs.set(name, (this.#endedMs.get(name) ?? 0) + nowMs - sinceMs);
     }
+  }
+
+  /** Forgets the outages that were expected from this time on, because the server has not rebooted. */
+  retract(atMs: number): void {
+    for (const [name, sinceMs] of this.#sinceMs) if (sinceMs === atMs) this.#sinceMs.delete(name);
   }
 
   /** A sentence for each service, the longest outage first. */

@@ -1,4 +1,5 @@
 /** The plan of `cluster patch`, as the user sees it. */
+import assert from 'node:assert/strict';
 import { nodeName } from '../../../../shared/client/diagnosis/diagnosis.ts';
 import type { Warning } from '../../../../shared/client/consequences/check.ts';
 import { sizeText } from '../../../../shared/kit/size-text.ts';
@@ -8,22 +9,14 @@ import type { Node } from '../../../../shared/wire/gen/objects.ts';
 import { warningsOf } from '../../present/plan.ts';
 import { tableOf } from '../../present/table.ts';
 import { roleOf } from '../readiness.ts';
+import type { PackageDetails } from './host.ts';
+import { packageNotes, packagesText } from './package-text.ts';
 import { isOut, type Move, type Plan, type Step } from './plan.ts';
+import type { Planned } from './prepare.ts';
 import type { State } from './state.ts';
 
 export const serversText = (count: number): string =>
   count === 1 ? '1 server' : `${count} servers`;
-
-/** The names of the packages only add a hint to the plan. */
-function packagesText({ packages, reboots }: Step): string {
-  if (!reboots) return 'up to date';
-  if (packages.length === 0) return 'installed, but not rebooted';
-  const notable = [
-    ...(packages.some((name) => name.startsWith('linux-image-')) ? ['the kernel'] : []),
-    ...packages.filter((name) => /^(?:docker\.io|docker-ce|containerd(?:\.io)?)$/.test(name)),
-  ];
-  return `${packages.length}${notable.length > 0 ? `, with ${notable.join(' and ')}` : ''}`;
-}
 
 function moveText({ volumes, target }: Move): string {
   const bytes = volumes.reduce((sum, { size }) => sum + (size?.bytes ?? 0), 0);
@@ -71,11 +64,11 @@ function notesOf({ steps }: Plan, state: State): readonly Warning[] {
 }
 
 export function planText(
-  plan: Plan,
-  state: State,
+  { plan, state, details }: Planned,
   skipped: readonly Node[],
   width: number | undefined,
 ): string {
+  const detailsOf = ({ id }: Node): PackageDetails => details.get(id) ?? assert.fail('no details');
   const rowOf = (node: Node, packages: string, effects = ''): readonly string[] => [
     nodeName(node),
     roleOf(state, node),
@@ -83,13 +76,18 @@ export function planText(
     effects,
   ];
   const rows = [
-    ...plan.steps.map((step) => rowOf(step.node, packagesText(step), effectsText(step))),
-    ...plan.current.map((node) => rowOf(node, 'up to date')),
+    ...plan.steps.map((step) =>
+      rowOf(step.node, packagesText(detailsOf(step.node), step.reboots), effectsText(step)),
+    ),
+    ...plan.current.map((node) => rowOf(node, packagesText(detailsOf(node), false))),
     ...skipped.map((node) => rowOf(node, 'skip')),
   ];
   const columns = ['node', 'role', 'packages', 'effects'].map((title, at) => ({
     title,
     cell: (row: readonly string[]) => row[at] ?? '',
   }));
-  return tableOf(rows, columns, width) + warningsOf(notesOf(plan, state));
+  const ofPackages = [...plan.steps.map(({ node }) => node), ...plan.current].flatMap((node) =>
+    packageNotes(node, detailsOf(node)),
+  );
+  return tableOf(rows, columns, width) + warningsOf([...notesOf(plan, state), ...ofPackages]);
 }

@@ -36,7 +36,10 @@ function planOf(from: World | Layout, changes: Changes = {}): Plan & { readonly 
   const state = changes.state?.(world.state()) ?? world.state();
   const servers = changes.servers?.(world.survey(state)) ?? world.survey(state);
   const plan = planPatch(state, servers, { leavesVolumes: false, hasAutolock: false, ...changes });
-  return { ...plan, text: planText(plan, state, [], undefined) };
+  const details = new Map(
+    servers.map((each) => [each.node.id, { ...each, engines: [], keptBack: [], oldKernels: [] }]),
+  );
+  return { ...plan, text: planText({ plan, state, details }, [], undefined) };
 }
 
 /** Such as `s0 data0>s1 db1`: the server, its moves, and the services that wait. */
@@ -190,10 +193,10 @@ test('[PAT4] the plan says what moves, waits, pauses or does not return', () => 
   const world = new World({ servers: THREE, volumes: [{ home: 0, standby: 1 }, { home: 0 }] });
   world.server('s0').packages = ['libc6', 'linux-image-amd64', 'docker.io'];
   assert.deepEqual(planOf(world).text.split('\n').slice(0, 4), [
-    'NODE   ROLE      PACKAGES                           EFFECTS',
+    'NODE   ROLE      PACKAGES             EFFECTS',
     's1     manager   1',
     's2     manager   1',
-    's0     leader    3, with the kernel and docker.io   data0 moves to its standby on s1; db1 waits until it returns',
+    's0     leader    3, with the kernel   data0 moves to its standby on s1; db1 waits until it returns',
   ]);
   const placement = Placement.create({ constraints: ['node.hostname==s0'] });
   assert.match(

@@ -14,7 +14,7 @@ import { CommandError } from '../../command-error.ts';
 import { type ClaimedHost, newOwner } from '../claim.ts';
 import type { Locator } from '../locate.ts';
 import { addressOf, examineAll, refusalOf, type Report, skippedManagers } from '../survey.ts';
-import { PatchHost } from './host.ts';
+import { type PackageDetails, PatchHost } from './host.ts';
 import { type Plan, planPatch } from './plan.ts';
 import { readState, type State } from './state.ts';
 
@@ -68,7 +68,7 @@ export async function findHosts(cluster: Cluster, options: PrepareOptions): Prom
     if (isEngineNode(node))
       throw new CommandError('it is a Docker Engine; patch it by hand (docs/guides/upgrades.md)');
     const report = (line: string): void => options.report(node, line);
-    const hostAt = (address: SshAddress) => new PatchHost(address, owner, node.id, report);
+    const hostAt = (address: SshAddress) => new PatchHost(address, owner, node, report);
     const host = await idleHost(cluster, node, hostAt, options);
     await host.requireSupport();
     report('refreshing the package lists');
@@ -80,12 +80,19 @@ export async function findHosts(cluster: Cluster, options: PrepareOptions): Prom
   return { byNode, toClaim: [...byNode.values(), ...others], skipped };
 }
 
+export type Planned = {
+  readonly plan: Plan;
+  readonly state: State;
+  /** By the node's ID. */
+  readonly details: ReadonlyMap<string, PackageDetails>;
+};
+
 /** Changes nothing. @throws CommandError if the plan has an obstacle */
 export async function makePlan(
   cluster: Cluster,
   { byNode }: Hosts,
   { leavesVolumes }: PrepareOptions,
-): Promise<{ readonly plan: Plan; readonly state: State }> {
+): Promise<Planned> {
   const [state, { clusters }] = await Promise.all([
     readState(cluster),
     cluster.control.ListClusters({}),
@@ -105,5 +112,5 @@ export async function makePlan(
   const hasAutolock = clusters.some(({ spec }) => spec.encryptionConfig.autoLockManagers);
   const plan = planPatch(state, servers, { leavesVolumes, hasAutolock });
   if (plan.obstacles.length > 0) throw refusalOf('patch', plan.obstacles);
-  return { plan, state };
+  return { plan, state, details: new Map(servers.map((each) => [each.node.id, each])) };
 }

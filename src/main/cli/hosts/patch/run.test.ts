@@ -165,9 +165,9 @@ for (const kind of ['killed', 'lost'] as const) {
 const FAILURES: readonly (readonly [Fault, RegExp, ExitCode, drained: readonly string[]])[] = [
   [
     'install',
-    /^cannot install the packages on s1.*\n {2}E: broken\ns1 stays drained/,
+    /^cannot install the packages on s1.*\n {2}E: broken\ns1 is no longer drained/,
     ExitCode.FAILED,
-    ['s1'],
+    [],
   ],
   ['boot', /^s1 has not returned after 30s: .*\ns1 stays drained/, ExitCode.TIMEOUT, ['s1']],
   [
@@ -185,7 +185,7 @@ const FAILURES: readonly (readonly [Fault, RegExp, ExitCode, drained: readonly s
 ];
 
 for (const [fault, message, exitCode, drained] of FAILURES) {
-  test(`[PAT6][PAT9] a failed ${fault} stops the run, which continues after the repair`, async () => {
+  test(`[PAT6][PAT9][PAT12] a failed ${fault} stops the run, which continues after the repair`, async () => {
     const { world, assertPatched } = watched(USUAL);
     world.fault = fault;
     await assert.rejects(patch(world), { message, exitCode });
@@ -205,7 +205,8 @@ test('[PAT9] a run that another has taken over changes nothing more', async () =
     if (name === 'whyNotBooted') for (const server of world.servers) server.owner = 'other';
     return work();
   };
-  await assert.rejects(patch(world, overtaken), /another run has taken over\ns1 stays drained/);
+  await assert.rejects(patch(world, overtaken), /another run has taken over\nThe run has stopped/);
+  assert.equal(world.server('s1').availability, DRAIN);
   assert.deepEqual(
     world.servers.map(({ reboots }) => reboots),
     [0, 1, 0],

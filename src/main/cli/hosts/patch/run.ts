@@ -1,36 +1,38 @@
-/** Carries out the plan of `cluster patch`, one server at a time (PAT5 to PAT9). */
+/** Carries out the plan of `cluster patch`, one server at a time (PAT5 to PAT13). */
 import assert from 'node:assert/strict';
 import { nodeName, skeinCommand } from '../../../../shared/client/diagnosis/diagnosis.ts';
-import { ClientError } from '../../../../shared/client/errors.ts';
 import { movedDataOn, operationText } from '../../../../shared/model/data/volume-moves.ts';
 import { volumeTitle } from '../../../../shared/model/data/volume-titles.ts';
 import { hasFailed, isDrained } from '../../../../shared/model/states.ts';
 import { RpcError } from '../../../../shared/rpc/errors.ts';
-import type { Node } from '../../../../shared/wire/gen/objects.ts';
+import type { Node, Task } from '../../../../shared/wire/gen/objects.ts';
+import { VolumeOperationKind } from '../../../../shared/wire/gen/volume_records.ts';
 import type { NamedVolume } from '../../../../shared/wire/gen/volumes.ts';
-import { asCommandError, CommandError, ExitCode } from '../../command-error.ts';
-import { exactSpanText } from '../../present/age.ts';
+import { asCommandError, CommandError } from '../../command-error.ts';
 import { whyQuorumNeeds } from '../../restart-quorum.ts';
 import type { Report } from '../survey.ts';
 import {
   type Baseline,
   baselineOf,
   drainObstacle,
+  whyMissed,
   whyNodeWorse,
   whyServicesWorse,
   whyWorse,
 } from './baseline.ts';
 import type { Control } from './control.ts';
 import { Downtime, secondsText } from './downtime.ts';
-import { INSTALLED, type PatchHost } from './host.ts';
+import { EndedTasks } from './ended-tasks.ts';
+import { INSTALLED, type PatchHost, REFUSED } from './host.ts';
 import { isOut, type Plan, standbysOf, type Step } from './plan.ts';
 import type { Progress } from './progress.ts';
 import type { State } from './state.ts';
+import { isTransient, Waits, type Why } from './waits.ts';
 
-const POLL_MS = 1000;
-/** How often a wait says what it waits for. */
-const REPORT_MS = 30_000;
-/** How long a drain waits for a new standby, and for replacements in a stack that has a task waiting for the server. */
+/**
+ * How long a drain waits for a new standby, and for replacements in a stack that has a task waiting for the server.
+ * It is also the limit of each wait after a failure.
+ */
 const PATIENCE_MS = 30_000;
 
 export type Host = Omit<PatchHost, 'address' | 'requireSupport' | 'refreshLists' | 'inspect'>;
@@ -46,10 +48,17 @@ export type RunOptions = {
   readonly report: Report;
 };
 
-type Why = string | undefined;
+/** What a run has done to the services, for its result. */
+type Effects = { readonly downtime: Downtime; readonly ended: EndedTasks };
 
-const isTransient = (error: unknown): error is Error =>
-  error instanceof RpcError || error instanceof ClientError;
+/** Undefined for a bug. */
+const knownError = (error: unknown): CommandError | undefined =>
+  error instanceof RpcError ? new CommandError(error.message) : asCommandError(error);
+
+function unlessUnreachable(error: unknown): undefined {
+  if (!isTransient(error)) throw error;
+  return undefined;
+}
 
 function whyBusy(volume: NamedVolume): Why {
   const { record } = volume;
@@ -65,10 +74,11 @@ function awaitsStandby({ record, settings, nodeIds }: NamedVolume, { id }: Node)
 }
 
 /** The work on one server. */
-class ServerPatch {
+class ServerPatch implements Disposable {
   readonly #control: Control;
   readonly #options: RunOptions;
-  readonly #downtime: Downtime;
+  readonly #effects: Effects;
+  readonly #waits: Waits;
   readonly #step: Step;
   readonly #host: Host;
   readonly #name: string;
@@ -77,11 +87,22 @@ class ServerPatch {
   #restore: Progress['restore'];
   /** The cluster's reports may be from before the reboot, so they do not end an outage. */
   #isRebooting = false;
+  /** The ID of the volume whose move the command has asked for, until that has ended. */
+  #moving: string | undefined;
+  /** The server's tasks before it was taken out. */
+  #tasksBefore: readonly Task[] | undefined;
+  #mark: Disposable | undefined;
 
-  constructor(control: Control, options: RunOptions, downtime: Downtime, step: Step) {
+  constructor(control: Control, options: RunOptions, effects: Effects, step: Step) {
     this.#control = control;
     this.#options = options;
-    this.#downtime = downtime;
+    this.#effects = effects;
+    this.#waits = new Waits({
+      clock: control.clock,
+      timeoutMs: options.timeoutMs,
+      read: () => this.#read(),
+      report: (line) => this.#report(line),
+    });
     this.#step = step;
     this.#host = options.hostOf(step.node);
     this.#name = nodeName(step.node);
@@ -89,42 +110,64 @@ class ServerPatch {
     this.#restore = isOut(step) ? step.progress?.restore : undefined;
   }
 
-  /** What the user needs to know after a failure. */
-  get aftermath(): readonly string[] {
-    const { waiting } = this.#step;
-    if (this.#restore === undefined) return [];
-    const failover = `If it is lost, its volumes do not fail over by themselves: ${skeinCommand('volume', 'failover')} VOLUME`;
-    return [`${this.#name} stays drained.`, ...(waiting.length > 0 ? [failover] : [])];
-  }
-
   /**
    * Ends when the cluster is as good as before, and returns that baseline. The server keeps its note.
    * @param previous what must still serve when this server is taken out
    */
   async run(previous: Baseline): Promise<Baseline> {
-    const { node, reboots, packages } = this.#step;
+    const { node, reboots, packages, progress } = this.#step;
     const { clock } = this.#control;
     if (reboots && packages.length > 0) {
       this.#report('downloading');
       await this.#host.download();
     }
+    // If an earlier run has broken the server, newer packages may be the repair.
+    if (progress === undefined) await this.#requireContainers('before its patch');
     const state = await this.#untilSpared(this.#baseline === undefined ? previous : undefined);
     const baseline = (this.#baseline ??= baselineOf(state));
     const startMs = clock.nowMs();
+    // A user may have drained or paused it since the plan.
+    if (!state.nodes.some((each) => each.id === node.id && isDrained(each)))
+      this.#restore = undefined;
+    await this.#host.saveProgress({ restore: this.#restore, baseline });
+    await this.#waits.poll('the cluster does not answer', async () => {
+      this.#mark = await this.#control.mark(node.id);
+    });
     if (reboots) {
       await this.#takeOut(baseline, state);
       if (packages.length > 0) await this.#install();
       await this.#reboot();
     }
-    await this.#untilStable(`${this.#name} does not serve`, (now) =>
+    await this.#waits.untilStable(`${this.#name} does not serve`, (now) =>
       whyNodeWorse(baseline.ports, now, node),
     );
-    await this.#endDrain(baseline);
-    await this.#untilStable(`the cluster has not recovered from patching ${this.#name}`, (now) =>
-      whyWorse(baseline, now, this.#options.skipped),
+    await this.#requireContainers('after its patch');
+    await this.#host.requireClaim();
+    await this.#endDrain(this.#waits);
+    await this.#host.saveProgress({ restore: undefined, baseline });
+    await this.#waits.untilStable(
+      `the cluster has not recovered from patching ${this.#name}`,
+      (now) => whyWorse(baseline, now, this.#options.skipped),
     );
     this.#report(`serves again${reboots ? ` after ${secondsText(clock.nowMs() - startMs)}` : ''}`);
     return baseline;
+  }
+
+  /** Removes the node's mark, and then the note that a later run would need in order to remove it. */
+  async finish(): Promise<void> {
+    this.#mark?.[Symbol.dispose]();
+    await this.#waits.poll('the cluster does not answer', () =>
+      this.#control.unmark(this.#step.node.id),
+    );
+    await this.#host.clearProgress();
+  }
+
+  [Symbol.dispose](): void {
+    this.#mark?.[Symbol.dispose]();
+  }
+
+  #ownTasks({ tasks }: State): readonly Task[] {
+    return tasks.filter(({ nodeId }) => nodeId === this.#step.node.id);
   }
 
   #report(line: string): void {
@@ -134,57 +177,15 @@ class ServerPatch {
   async #read(): Promise<State> {
     const state = await this.#control.read();
     if (this.#baseline !== undefined && !this.#isRebooting)
-      this.#downtime.observe(this.#baseline, state, this.#control.clock.nowMs());
+      this.#effects.downtime.observe(this.#baseline, state, this.#control.clock.nowMs());
+    if (this.#tasksBefore !== undefined)
+      this.#effects.ended.observe(this.#tasksBefore, this.#ownTasks(state));
     return state;
-  }
-
-  /**
-   * Repeats the check until it names no obstacle. Calls and logins fail for a while when a server reboots.
-   * @param failure what a timeout means, as a clause
-   */
-  async #poll(failure: string, check: () => Promise<Why>): Promise<void> {
-    const { clock } = this.#control;
-    const { timeoutMs } = this.#options;
-    const startMs = clock.nowMs();
-    for (let reportedMs = startMs; ; await clock.sleep(POLL_MS)) {
-      const why = await check().catch((error: unknown) => {
-        if (!isTransient(error)) throw error;
-        return error.message.replaceAll('\n', ' ');
-      });
-      if (why === undefined) return;
-      const nowMs = clock.nowMs();
-      if (nowMs - startMs > timeoutMs)
-        throw new CommandError(
-          `${failure} after ${exactSpanText(timeoutMs)}: ${why}`,
-          ExitCode.TIMEOUT,
-        );
-      if (nowMs - reportedMs < REPORT_MS) continue;
-      reportedMs = nowMs;
-      this.#report(`waiting: ${why}`);
-    }
-  }
-
-  #until(failure: string, check: (state: State) => Why | Promise<Why>): Promise<void> {
-    return this.#poll(failure, async () => check(await this.#read()));
-  }
-
-  /** Needs two good states in a row, because the leader takes a moment to act on a change. */
-  #untilStable(failure: string, check: (state: State) => Why): Promise<void> {
-    return this.#until(failure, async (state) => {
-      const why = check(state);
-      if (why !== undefined) return why;
-      await this.#control.clock.sleep(POLL_MS);
-      return check(await this.#read());
-    });
   }
 
   /** A wait for the host does not depend on the cluster, which is read only to measure outages. */
   async #observe(): Promise<void> {
-    try {
-      await this.#read();
-    } catch (error) {
-      if (!isTransient(error)) throw error;
-    }
+    await this.#read().catch(unlessUnreachable);
   }
 
   /** Waits until the quorum can spare the server, and no data is on its way to it or from it. */
@@ -195,7 +196,7 @@ class ServerPatch {
         node.id,
       );
     let spared: State | undefined;
-    await this.#until(`the cluster cannot spare ${this.#name}`, (state) => {
+    await this.#waits.until(`the cluster cannot spare ${this.#name}`, (state) => {
       spared = state;
       if (!reboots) return undefined;
       return (
@@ -207,36 +208,25 @@ class ServerPatch {
     return spared ?? assert.fail('no state was read');
   }
 
-  /** If that fails, the server takes tasks again. */
   async #takeOut(baseline: Baseline, state: State): Promise<void> {
     const { node, drains, moves } = this.#step;
     const now = state.nodes.find(({ id }) => id === node.id) ?? node;
-    // A user may have drained or paused it since the plan.
-    if (!isDrained(now)) this.#restore = undefined;
-    await this.#host.saveProgress({ restore: this.#restore, baseline });
+    this.#tasksBefore = this.#ownTasks(state);
     if (!drains) return;
-    try {
-      for (const { volumes, target } of moves)
-        for (const volume of volumes) await this.#move(volume, target);
-      if (moves.length > 0)
-        await this.#until('the services have not recovered from the move', (each) =>
-          whyServicesWorse(baseline, each),
-        );
-      if (!isDrained(now)) await this.#untilStandbysAreChosen();
-      this.#report('draining');
-      await this.#control.withdraw(node.id);
-      if (!isDrained(now)) {
-        await this.#host.saveProgress({ restore: now.spec.availability, baseline });
-        this.#restore = now.spec.availability;
-      }
-      await this.#drain(baseline, state);
-    } catch (error) {
-      if (this.#restore !== undefined && error instanceof CommandError) {
-        await this.#endDrain(baseline);
-        this.#report('takes tasks again, without a reboot');
-      }
-      throw error;
+    for (const { volumes, target } of moves)
+      for (const volume of volumes) await this.#move(volume, target);
+    if (moves.length > 0)
+      await this.#waits.until('the services have not recovered from the move', (each) =>
+        whyServicesWorse(baseline, each),
+      );
+    if (!isDrained(now)) await this.#untilStandbysAreChosen();
+    this.#report('draining');
+    await this.#control.withdraw(node.id);
+    if (!isDrained(now)) {
+      await this.#host.saveProgress({ restore: now.spec.availability, baseline });
+      this.#restore = now.spec.availability;
     }
+    await this.#drain(baseline, state);
   }
 
   async #move({ id, name }: NamedVolume, target: Node): Promise<void> {
@@ -245,7 +235,7 @@ class ServerPatch {
         `cannot move volume ${name} to ${nodeName(target)}: ${cause}. To let it wait for its server, add --leave-volumes`,
       );
     let hasBegun = false;
-    await this.#until(`volume ${name} has not moved`, async ({ volumes }) => {
+    await this.#waits.until(`volume ${name} has not moved`, async ({ volumes }) => {
       const volume = volumes.find((each) => each.id === id);
       if (volume?.record === undefined) return undefined;
       const busy = whyBusy(volume);
@@ -255,18 +245,20 @@ class ServerPatch {
       if (hasBegun) throw refusal(record.outcome?.error || 'it has moved back');
       if (record.standbys.length > 0 && !standbysOf(record).includes(target.id))
         throw refusal('that node is no longer its standby');
+      this.#moving = id;
       await this.#control.beginMove(id, target.id);
       hasBegun = true;
       this.#report(`moving ${volumeTitle(volume)} to ${nodeName(target)}`);
       return 'its move has just begun';
     });
+    this.#moving = undefined;
   }
 
   /** The source of a move is the cheapest standby, but the leader chooses no drained node (PAT10). */
   async #untilStandbysAreChosen(): Promise<void> {
     const { clock } = this.#control;
     const endMs = clock.nowMs() + PATIENCE_MS;
-    await this.#until('the cluster does not answer', ({ volumes }) =>
+    await this.#waits.until('the cluster does not answer', ({ volumes }) =>
       clock.nowMs() < endMs && volumes.some((volume) => awaitsStandby(volume, this.#step.node))
         ? 'the leader is choosing a standby'
         : undefined,
@@ -278,17 +270,17 @@ class ServerPatch {
     const { clock } = this.#control;
     const failure = `${this.#name} is not drained`;
     if (this.#restore !== undefined)
-      await this.#poll(failure, () => this.#control.beginDrain(node.id).then(() => undefined));
+      await this.#waits.poll(failure, () => this.#control.beginDrain(node.id));
     const failedBefore = new Set(before.tasks.filter(hasFailed).map(({ id }) => id));
     const startMs = clock.nowMs();
-    await this.#untilStable(failure, (state) => {
+    await this.#waits.untilStable(failure, (state) => {
       const refusal = (cause: string) => new CommandError(`cannot drain ${this.#name}: ${cause}`);
       if (!state.nodes.some((each) => each.id === node.id && isDrained(each))) {
         this.#restore = undefined;
         throw refusal('its availability was changed meanwhile');
       }
       // An earlier run's installation may have broken the node, which then reports nothing more.
-      if (whyNodeWorse([], state, node) !== undefined && isOut(this.#step)) return undefined;
+      if (whyNodeWorse([], state, node) !== undefined && this.#step.progress) return undefined;
       const isPatient = clock.nowMs() - startMs < PATIENCE_MS;
       const obstacle = drainObstacle({ node, baseline, failedBefore, isPatient }, state);
       if (obstacle?.isFinal === true) throw refusal(obstacle.why);
@@ -299,7 +291,7 @@ class ServerPatch {
   async #install(): Promise<void> {
     this.#report('installing');
     await this.#host.beginInstall();
-    await this.#poll(`the installation on ${this.#name} has not ended`, async () => {
+    await this.#waits.poll(`the installation on ${this.#name} has not ended`, async () => {
       const [job] = await Promise.all([this.#host.jobResult(), this.#observe()]);
       if (job === undefined) return 'apt is still running';
       if (job.result === INSTALLED) return undefined;
@@ -307,72 +299,163 @@ class ServerPatch {
       throw new CommandError(
         job.log.length === 0
           ? `${heading}: the installation was interrupted`
-          : [`${heading}. End of apt's output:`, ...job.log.map((line) => `  ${line}`)],
+          : [`${heading}. From apt's output:`, ...job.log.map((line) => `  ${line}`)],
       );
     });
   }
 
   async #reboot(): Promise<void> {
-    const { node } = this.#step;
     const state = await this.#untilSpared();
     this.#report('rebooting');
-    await this.#host.beginReboot();
-    if (this.#baseline !== undefined)
-      this.#downtime.observe(this.#baseline, state, this.#control.clock.nowMs(), node.id);
-    this.#isRebooting = !this.#step.drains;
-    await this.#poll(`${this.#name} has not returned`, async () => {
+    let last = await this.#beginReboot(state);
+    await this.#waits.poll(`${this.#name} has not returned`, async () => {
       const [why] = await Promise.all([this.#host.whyNotBooted(), this.#observe()]);
-      if (why === undefined) await this.#host.renewClaim();
-      return why;
+      if (why === undefined) return this.#host.renewClaim();
+      if ((await this.#host.jobResult())?.result !== REFUSED) return why;
+      // The client repeats it, so that no reboot is pending when a run has stopped.
+      this.#effects.downtime.retract(last.atMs);
+      this.#isRebooting = false;
+      last = { ...last, tasks: [] };
+      const now = await this.#read();
+      const obstacle = whyQuorumNeeds(now.managers, this.#step.node);
+      if (obstacle === undefined) last = await this.#beginReboot(now);
+      return obstacle ?? why;
     });
+    this.#effects.ended.observeReboot(last.tasks);
     this.#isRebooting = false;
   }
 
-  /** Ends only a drain that the command has begun, and only if no later run has taken the server over. */
-  async #endDrain(baseline: Baseline): Promise<void> {
+  /** Returns its time, and the tasks that it ends. */
+  async #beginReboot(state: State): Promise<{ atMs: number; tasks: readonly Task[] }> {
+    await this.#host.beginReboot();
+    const atMs = this.#control.clock.nowMs();
+    if (this.#baseline !== undefined)
+      this.#effects.downtime.observe(this.#baseline, state, atMs, this.#step.node.id);
+    this.#isRebooting = !this.#step.drains;
+    return { atMs, tasks: this.#ownTasks(state) };
+  }
+
+  /** A patched server often gets no task, so only a test shows that its packages still run containers (PAT11). */
+  async #requireContainers(when: string): Promise<void> {
+    await this.#waits.poll(`${this.#name} does not respond`, async () => {
+      const why = await this.#host.whyNoContainer();
+      if (why !== undefined)
+        throw new CommandError(`cannot start a test container on ${this.#name} ${when}: ${why}`);
+    });
+  }
+
+  /** Ends only a drain that the command has begun. */
+  async #endDrain(waits: Waits): Promise<void> {
     const restore = this.#restore;
     const { id } = this.#step.node;
-    if (restore !== undefined) {
-      await this.#host.requireClaim();
-      await this.#until(`${this.#name} is still drained`, async ({ nodes }) => {
-        if (nodes.some((each) => each.id === id && isDrained(each)))
-          await this.#control.endDrain(id, restore);
-        return undefined;
-      });
-      this.#restore = undefined;
+    if (restore === undefined) return;
+    await waits.until(`${this.#name} is still drained`, async ({ nodes }) => {
+      if (nodes.some((each) => each.id === id && isDrained(each)))
+        await this.#control.endDrain(id, restore);
+      return undefined;
+    });
+    this.#restore = undefined;
+  }
+
+  /**
+   * After a failure. Stopping has protected the other servers; a drain or a move that goes on would only prolong an
+   * outage (PAT12). The note stays, so the next run begins here. Returns what the user needs to know.
+   */
+  async giveBack(): Promise<readonly string[]> {
+    const baseline = this.#baseline;
+    if (baseline === undefined || (this.#restore ?? this.#moving) === undefined) return [];
+    const waits = this.#waits.within(PATIENCE_MS);
+    const lines: string[] = [];
+    try {
+      const isIdle = await this.#becomesIdle(waits);
+      // A host that does not respond cannot have been claimed either.
+      const isTakenOver = await this.#host.isTakenOver().catch(unlessUnreachable);
+      if (isTakenOver === true) return [];
+      if (await this.#cancelMove(waits)) lines.push('The move was cancelled.');
+      if (this.#restore !== undefined && (await this.#isWanted(waits, baseline, isIdle))) {
+        await this.#endDrain(waits);
+        lines.push(`${this.#name} is no longer drained, and is still due.`);
+      }
+      if (isTakenOver === false && lines.length > 0) {
+        await this.#host.renewClaim();
+        await this.#host.saveProgress({ restore: this.#restore, baseline });
+        await waits.until('the services have not recovered', (now) => whyMissed(baseline, now));
+      }
+    } catch (error) {
+      const known = knownError(error);
+      if (known === undefined) throw error;
+      lines.push(...known.lines);
     }
-    await this.#host.saveProgress({ restore: undefined, baseline });
+    if (this.#restore === undefined) return lines;
+    const activate = skeinCommand('node', 'update', '--availability', 'active', this.#name);
+    return [...lines, `${this.#name} stays drained. To let it take tasks: ${activate}`];
+  }
+
+  /** The run may have lost its connection just as an installation or a reboot began, and tasks should start after it. */
+  #becomesIdle(waits: Waits): Promise<boolean> {
+    return waits.succeeds(async () => ((await this.#host.jobResult()) ? undefined : 'it is busy'));
+  }
+
+  /** Whether the server works, or a service has no other. */
+  async #isWanted(waits: Waits, baseline: Baseline, isIdle: boolean): Promise<boolean> {
+    let isMissed = false;
+    await waits.until('the cluster does not answer', (state) => {
+      isMissed = whyMissed(baseline, state) !== undefined;
+      return undefined;
+    });
+    if (isMissed || !isIdle) return isMissed;
+    return this.#host.whyNoContainer().then(
+      (why) => why === undefined,
+      (error: unknown) => unlessUnreachable(error) ?? false,
+    );
+  }
+
+  async #cancelMove(waits: Waits): Promise<boolean> {
+    const id = this.#moving;
+    let isCancelled = false;
+    if (id === undefined) return false;
+    await waits.until('the move is not cancelled', async ({ volumes }) => {
+      const operation = volumes.find((each) => each.id === id)?.record?.operation;
+      if (operation?.kind === VolumeOperationKind.MOVE)
+        isCancelled = await this.#control.cancelMove(id);
+      return undefined;
+    });
+    return isCancelled;
   }
 }
 
-/** Returns a line for each service that was down. @throws CommandError at the first failure, with how to continue */
+/**
+ * Returns a line for each service that was down, and for each job that was ended.
+ *
+ * @throws CommandError at the first failure, with how to continue
+ */
 export async function runPatch(
   control: Control,
   { steps }: Plan,
   state: State,
   options: RunOptions,
 ): Promise<readonly string[]> {
-  const downtime = new Downtime();
+  const effects = { downtime: new Downtime(), ended: new EndedTasks() };
+  const result = () => [...effects.downtime.lines(control.clock.nowMs()), ...effects.ended.lines];
   let baseline = baselineOf(state);
   for (const step of steps) {
-    const server = new ServerPatch(control, options, downtime, step);
+    using server = new ServerPatch(control, options, effects, step);
     try {
       for (const host of options.claimed) await host.requireClaim();
       baseline = await server.run(baseline);
       if (step === steps.at(-1)) await control.rebalance();
-      await options.hostOf(step.node).clearProgress();
+      await server.finish();
     } catch (error) {
-      const known =
-        error instanceof RpcError ? new CommandError(error.message) : asCommandError(error);
+      const known = knownError(error);
       if (known === undefined) throw error;
       const lines = [
         ...known.lines,
-        ...server.aftermath,
-        ...downtime.lines(control.clock.nowMs()),
+        ...(await server.giveBack()),
+        ...result(),
         'The run has stopped. Correct the cause, and run "skein cluster patch" again to continue (docs/operate/patch.md)',
       ];
       throw new CommandError(lines, known.exitCode);
     }
   }
-  return downtime.lines(control.clock.nowMs());
+  return result();
 }

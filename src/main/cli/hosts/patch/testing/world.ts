@@ -257,6 +257,7 @@ export class World {
     assert.equal(volume.target, undefined, 'no move begins during another');
     volume.target = target;
     this.#after(TAKES_MS.move, () => {
+      if (volume.target === undefined) return;
       volume.target = undefined;
       volume.error = this.fault === 'move' ? 'the disk is full' : '';
       if (volume.error !== '') return;
@@ -316,6 +317,13 @@ export class World {
             this.server(nodeId),
           ),
         ),
+      cancelMove: (id) =>
+        call('cancelMove', () => {
+          (this.volumes.find(({ name }) => name === id) ?? assert.fail()).target = undefined;
+          return true;
+        }),
+      mark: () => call('mark', () => new DisposableStack()),
+      unmark: () => onLeader('unmark', () => {}),
       withdraw: () => onLeader('withdraw', () => {}),
       beginDrain: (id) => onLeader('beginDrain', () => (this.server(id).availability = DRAIN)),
       endDrain: (id, to) => onLeader('endDrain', () => (this.server(id).availability = to)),
@@ -339,6 +347,8 @@ export class World {
       claim: () => overSsh('claim', () => void (server.owner = owner)),
       renewClaim: () => overSsh('renewClaim', () => void (server.owner ??= owner)),
       requireClaim: () => asOwner('requireClaim'),
+      isTakenOver: () => overSsh('isTakenOver', () => (server.owner ?? owner) !== owner),
+      whyNoContainer: () => overSsh('whyNoContainer', () => undefined),
       jobResult: () => overSsh('jobResult', () => server.job),
       untilIdle: () => overSsh('untilIdle', () => server.job ?? assert.fail('a job runs')),
       download: () => asOwner('download'),
