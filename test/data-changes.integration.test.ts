@@ -72,8 +72,12 @@ type Change = {
   readonly outcomes: string;
   /** Matches every warning and refusal. */
   readonly says?: RegExp;
+  /** Matches the messages that are not about data. */
+  readonly unrelated?: RegExp;
   /** The outcomes where the change creates a service with Compose's defaults, if they differ. */
   readonly composeOutcomes?: string;
+  /** The outcomes under an older leader, if they differ. */
+  readonly olderOutcomes?: string;
   /** These clients warn where the others refuse. */
   readonly lenient?: readonly Client[];
   readonly file?: (cell: Cell) => object;
@@ -137,11 +141,12 @@ const verb = (name: 'stop' | 'restart' | 'rollback'): Omit<Change, 'outcomes'> =
 });
 
 const drain: Omit<Change, 'outcomes'> = {
-  command: () => ['node:drain', '-d', 'm1'],
+  command: () => ['node:drain', '-d', '--yes', 'm1'],
   action: { verb: 'drain', node: 'm1' },
   call: (cluster, _, options) => library.drainNode(cluster, 'node1', options),
   absent: { ...NO_FILE, ...NO_FIELD },
-  says: /moves to another node|stays behind|without the data/,
+  says: /stops and waits|stays behind|without (?:its|the|that) data/,
+  unrelated: /moves to another node$|the leader cannot say/,
 };
 
 const DISCARDS = { outcomes: 'safe safe safe warned safe', says: /discards/ };
@@ -247,12 +252,17 @@ const CHANGES: Readonly<Record<string, Change>> = {
     command: () => ['service:rm', service],
     absent: { ...BY_PLAN, ...NO_FIELD },
   },
-  'a drain': { ...drain, outcomes: 'warned warned warned warned safe' },
+  'a drain': {
+    ...drain,
+    outcomes: 'warned warned warned warned safe',
+    olderOutcomes: 'safe safe safe warned safe',
+  },
   'a drain of a loose volume': {
     ...drain,
     mode: VolumeMode.LOOSE,
     outcomes: 'refused warned warned warned safe',
-    lenient: ['library', 'older leader'],
+    olderOutcomes: 'warned safe safe warned safe',
+    lenient: ['library'],
   },
   'a move of another volume of the service': {
     earlier: ({ entry }) => [{ volumes: [entry, 'extra:/extra'] }],
@@ -380,6 +390,7 @@ async function outcomeOf(client: Client, change: Change, cell: Cell): Promise<st
   const before = versions();
   const outcomes = new Set<string>();
   const record = (outcome: string, text: string): void => {
+    if (change.unrelated?.test(text) === true) return;
     // Docker's API has only its response.
     const isLate = client !== 'docker' && versions() !== before;
     outcomes.add(
@@ -430,7 +441,10 @@ describe('each mount through each client', () => {
         for (const mount of Object.values(MOUNTS))
           outcomes.push(await outcomeOf(client, change, await prepare(api, change, mount)));
         const isCompose = client !== 'command' && client !== 'docker';
-        const strict = (isCompose ? change.composeOutcomes : undefined) ?? change.outcomes;
+        const strict =
+          (client === 'older leader' ? change.olderOutcomes : undefined) ??
+          (isCompose ? change.composeOutcomes : undefined) ??
+          change.outcomes;
         const expected = change.lenient?.includes(client)
           ? strict.replaceAll('refused', 'warned')
           : strict;

@@ -262,7 +262,7 @@ test('no output has the value of a variable', async (t) => {
     await search('volume:update', 'shop_data --max-pause 5s', /shop_data/);
     await search('rebalance', '--dry-run', NO_ERROR);
     await search('network:rm', 'shop_default', /in use/);
-    await search('node:drain', '-d a', ID);
+    await search('node:drain', '-d --yes a', ID);
     await search('service:rm', 'shop_db', /shop_db/);
     await search('stack:rm', 'shop', /^shop$/m);
     await search('env:import', '.env', /STAFF, VALUE/);

@@ -116,9 +116,8 @@ function NodeAction({ node }: { readonly node: NodeRow }): VNode {
         >
           {open === 'drain' ? (
             <p>
-              This stops the node's {node.tasks === null ? 'tasks' : plural(node.tasks, 'task')} and
-              starts replacements on other nodes that fit. A task that waits for its volume on this
-              node stays down until you activate the node again.
+              This stops the node's {node.tasks === null ? 'tasks' : plural(node.tasks, 'task')}. A
+              task that no other node can run stays down until you activate the node again.
             </p>
           ) : (
             <p>The node accepts new tasks again. Tasks that run elsewhere do not move back.</p>

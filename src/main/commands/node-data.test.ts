@@ -24,7 +24,7 @@ import {
 } from '../workloads/volumes/node-data/stored.ts';
 import { anonymousRecords } from '../workloads/volumes/node-data/anonymous-records.ts';
 import { volumeRecords } from '../workloads/volumes/stored.ts';
-import { fails, run, socket, useCluster } from './testing/typed.ts';
+import { fails, run, socket, startTask, useCluster } from './testing/typed.ts';
 import { believeMounts } from '../workloads/volumes/node-data/reports.ts';
 
 async function deploy(service: string, volumes = '{}', ...flags: string[]): Promise<string> {
@@ -136,18 +136,17 @@ describe('data outside named volumes', () => {
   test('[BIND7] a drain fails for a service that waits, unless that is asked for', async () => {
     await deployOnW1();
     assert.doesNotMatch(await deploy(BIND), /Warning|update/);
+    await startTask('s_db', 'node2');
     await fails(
       'node:drain',
       ['w1'],
       /^cannot move service s_db: the bind mount \/srv\/db is on node w1/,
     );
     const { stderr } = await run('node:drain', ['--leave-volumes', 'w1']);
-    assert.match(
-      stderr,
-      /s_db cannot run until node w1 is active again: the bind mount \/srv\/db stays/,
-    );
+    assert.match(stderr, /s_db stops and waits until node w1 is active again: .*\/srv\/db/);
+    await socket.store.update((tx) => tx.tasks.remove('s_db-node2'));
     await run('volume:adopt', ['--yes', '/srv/db@w1', 'm1']);
-    assert.equal((await run('node:drain', ['w1'])).stderr, '');
+    assert.doesNotMatch((await run('node:drain', ['w1'])).stderr, /s_db/);
   });
 
   test('[BIND7] a service that is not pinned is warned about once, unless that is chosen', async () => {

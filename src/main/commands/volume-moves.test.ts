@@ -464,6 +464,6 @@ describe('an anonymous volume', () => {
     const { stdout } = await run('volume:failover', ['--dry-run', '--format=json', name]);
     assert.deepEqual(JSON.parse(stdout).volumes, [name]);
     await change({});
-    await titled('node:drain', '--detach', 'm1');
+    await titled('node:drain', '--detach', '--yes', 'm1');
   });
 });

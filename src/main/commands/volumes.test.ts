@@ -5,6 +5,7 @@ import { withEngineOutage } from '../../shared/model/nodes/engine-outage.ts';
 import { FACTS } from '../../shared/model/nodes/facts.ts';
 import { Node } from '../../shared/wire/gen/objects.ts';
 import { ManagerFeatures } from '../../shared/wire/gen/operations.ts';
+import { NodeSpecAvailability } from '../../shared/wire/gen/specs.ts';
 import { NodeDescription, NodeStatusState } from '../../shared/wire/gen/types.ts';
 import {
   VolumeMode,
@@ -14,7 +15,16 @@ import {
 import type { Init } from '../../shared/wire/runtime.ts';
 import { FakeTerminal, openControlSocket } from '../cli/testing/control-socket.ts';
 import { volumeRecords } from '../workloads/volumes/stored.ts';
-import { fails, lines, ready, run, socket, specOf, useCluster } from './testing/typed.ts';
+import {
+  fails,
+  lines,
+  ready,
+  run,
+  socket,
+  specOf,
+  startTask,
+  useCluster,
+} from './testing/typed.ts';
 
 const UP = { nodeId: 'node1', hostname: 'm1' };
 const DOWN = { nodeId: 'node2', hostname: 'w1' };
@@ -259,9 +269,22 @@ describe('volume commands', () => {
     );
     await run('volume:update', ['--mode', 'follow', 'warn_data']);
     assert.equal((await run('service:scale', ['-d', 'warn_db=3'])).stderr, '');
-    const { stderr } = await run('node:update', ['--availability', 'drain', 'm1']);
-    assert.match(stderr, /service warn_db moves to another node with volume warn_data/);
-    const left = await run('node:drain', ['-d', '--leave-volumes', 'm1']);
-    assert.match(left.stderr, /service warn_db stops and waits until node m1 is active again/);
+    await startTask('warn_db', 'node1');
+    const waits = /service warn_db stops and waits until node m1 is active again: volume warn_data/;
+    assert.match((await run('node:update', ['--availability', 'drain', 'm1'])).stderr, waits);
+    await run('node:update', ['--availability', 'active', 'm1']);
+    assert.match((await run('node:drain', ['-d', '--leave-volumes', 'm1'])).stderr, waits);
+  });
+
+  test('[DRN4] a script needs --yes for a drain that takes a service down', async () => {
+    await run('service:create', ['-d', '--name', 'web', 'nginx']);
+    await startTask('web', 'node1');
+    const availability = () =>
+      socket.store.view((view) => view.nodes.get('node1')?.spec.availability);
+    await fails('node:drain', ['-d', 'm1'], /takes down web until node m1 is active.*Add --yes/);
+    assert.equal(availability(), NodeSpecAvailability.ACTIVE);
+    const { stderr } = await run('node:drain', ['-d', '--yes', 'm1']);
+    assert.match(stderr, /service web stops and waits .*: no other node is ready and active/);
+    assert.equal(availability(), NodeSpecAvailability.DRAIN);
   });
 });

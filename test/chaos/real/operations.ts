@@ -79,7 +79,7 @@ async function backUp({ step, host }: Scene): Promise<{ id: string; time: string
 
 async function drain({ step, host, peer }: Scene): Promise<void> {
   step.disturb([host], { isPlanned: true, drains: true, keeps: ['port', 'route'] });
-  await step.insist(peer, ['node', 'drain', host.name]);
+  await step.insist(peer, ['node', 'drain', '--yes', host.name]);
 }
 
 export const OPERATIONS = {

@@ -13,6 +13,7 @@ import {
 import type { LeaderClock } from '../../../src/main/orchestration/leader/clock.ts';
 import type { Job, JobTerm, Leading } from '../../../src/main/cluster/store/controller.ts';
 import { controllersOf } from '../../../src/main/orchestration/leader/leader.ts';
+import { drainChecks } from '../../../src/main/orchestration/leader/drain/checks.ts';
 import { LeaderLoop } from '../../../src/main/orchestration/leader/loop.ts';
 import { Placement } from '../../../src/main/orchestration/leader/placement/placement.ts';
 import { DRAFTS } from '../../../src/main/orchestration/leader/services/early-placement.ts';
@@ -38,7 +39,11 @@ import { logOf } from './log.ts';
 import { WitnessedNodes } from './witnessed-nodes.ts';
 import { storeOf, watchedController } from './writers.ts';
 import type { NodeCalls } from '../../../src/main/orchestration/leader/services/slots.ts';
-import type { StorageOf, VolumeInventory } from '../../../src/main/workloads/volumes/inventory.ts';
+import {
+  NO_INVENTORY,
+  type StorageOf,
+  type VolumeInventory,
+} from '../../../src/main/workloads/volumes/inventory.ts';
 import { VolumeStorage } from '../../../src/shared/wire/gen/volume_records.ts';
 import { LeaseBoard } from '../../../src/main/workloads/volumes/leases/lease-board.ts';
 import { leasedVolumes } from '../../../src/main/workloads/volumes/leases/leased-volumes.ts';
@@ -153,7 +158,34 @@ export class SimulatedLeader {
   acceptVolumeReports() {
     const nodes = (this.#nodeVolumes = new NodeVolumes(this.#served, this.#env, this.#log));
     this.inventory = nodes;
-    return { store: this.store, env: this.#env, nodes, reports: this.#jobBoard };
+    return {
+      store: this.store,
+      env: this.#env,
+      nodes,
+      reports: this.#jobBoard,
+      ...this.drainChecks(),
+    };
+  }
+
+  #work() {
+    return {
+      ...NO_VOLUME_WORK,
+      reports: this.#jobBoard,
+      leases: this.leases,
+      storageOf: this.storageOf,
+    };
+  }
+
+  /** What `consequencesService` needs to say what a drain does. */
+  drainChecks() {
+    const { store, inventory = NO_INVENTORY } = this;
+    return drainChecks({
+      store,
+      env: this.#env,
+      log: this.#log,
+      inventory,
+      work: () => this.#work(),
+    });
   }
 
   get reports(): JobBoard {
@@ -235,12 +267,7 @@ export class SimulatedLeader {
     this.#host.world.leaderships += 1;
     this.#served.begin();
     this.leases.start();
-    const work = {
-      ...NO_VOLUME_WORK,
-      reports: this.#jobBoard,
-      leases: this.leases,
-      storageOf: this.storageOf,
-    };
+    const work = this.#work();
     const early = { placement, allocation: allocation.drafts, limits: FEW_DRAFTS };
     const controllers = controllersOf(leading, work, this.answers, early);
     const sent = this.#nodeVolumes ? [sentDirectories(leading, this.#nodeVolumes)] : [];

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import type { Transaction } from '../../../src/main/cluster/store/transaction.ts';
 import { volumeRecords } from '../../../src/main/workloads/volumes/stored.ts';
+import { GetDrainEffectsRequest } from '../../../src/shared/wire/gen/consequences.ts';
 import { Cluster, Node, type Service, type Task } from '../../../src/shared/wire/gen/objects.ts';
 import {
   type NodeSpec,
@@ -112,6 +113,13 @@ export class VolumeCluster {
       assert.ok(waitedMs < 600_000, 'no manager leads');
       await this.world.pass(100);
     }
+  }
+
+  /** Why the leader says that a drain of the node would stop the service. */
+  async drainCause(nodeId: string, name: string): Promise<string> {
+    const request = GetDrainEffectsRequest.create({ nodeId });
+    const { services } = await this.during(this.stage.leader().drainChecks().drainEffects(request));
+    return services.find(({ service }) => service === name)?.cause ?? '';
   }
 
   /** Lets time pass until the work is done. */

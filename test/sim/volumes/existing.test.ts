@@ -194,6 +194,7 @@ test('[VOL14] tasks stay on the nodes that have a plain volume, and readers use 
 test('[VOL13] a task waits for a drained or lost node with options, also under a leader that has no report of it', async () => {
   const lab = await Lab.with({ n2: SHARE });
   await lab.start('db');
+  assert.match(await lab.drainCause('n2', 'db'), /volume data, which is on node n2/);
   await lab.setNode('n2', { availability: DRAIN });
   await lab.pass(30);
   assert.match(lab.errorOf(), /volume data, which is on node n2 \(drained\)/);

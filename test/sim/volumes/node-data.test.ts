@@ -476,10 +476,8 @@ test('[BIND15] a drain is refused for a state file that nodes cannot copy, and w
   const drain = { nodeId: state.home };
   assert.match(state.findings({ drain }), /^refusal: service db would stop.*acme\.json/m);
   assert.match(state.findings({ drain }), /^failure: cannot move service db: .*acme\.json/m);
-  assert.match(
-    state.findings({ drain: { ...drain, leaveVolumes: true } }),
-    /^warning: service db cannot run until.*$/,
-  );
+  assert.equal(state.findings({ drain: { ...drain, leaveVolumes: true } }), '');
+  assert.match(await state.cluster.drainCause(state.home, 'db'), /file \.\/acme\.json/);
   assert.equal(state.findings({ drain: { nodeId: state.other } }), '');
   const { findings, home } = await withChangedFile({ mounts: [], file: 'rw:./a.conf' });
   assert.match(

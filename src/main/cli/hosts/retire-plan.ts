@@ -11,16 +11,13 @@ import { printable } from '../../../shared/restic/output.ts';
 import { Code, unless } from '../../../shared/rpc/errors.ts';
 import type { ServiceData } from '../../../shared/wire/gen/mounts.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
-import { NodeSpecAvailability } from '../../../shared/wire/gen/specs.ts';
-import { NodeStatusState, TaskState } from '../../../shared/wire/gen/types.ts';
+import { NodeStatusState } from '../../../shared/wire/gen/types.ts';
 import { VolumeMode, VolumeRecordState } from '../../../shared/wire/gen/volume_records.ts';
 import { type NamedVolume, NamedVolumeStatus } from '../../../shared/wire/gen/volumes.ts';
 import { CommandError } from '../command-error.ts';
 import { checkDrain } from '../volume/drain.ts';
 import { isUnavailable } from '../../../shared/model/data/volume-status.ts';
-import { whyImmovable, whyNoRoom, whyUnplaceable } from './drain-obstacles.ts';
 import { restoreAdvice } from '../../../shared/model/data/restore-advice.ts';
-import { isReady } from '../../../shared/model/states.ts';
 
 export const retireRefusal = (node: Node, ...causes: readonly string[]): CommandError =>
   new CommandError(causes.map((cause) => `cannot retire node ${nodeName(node)}: ${cause}`));
@@ -140,34 +137,4 @@ export async function strandedData(
     );
   const ofDrain = moves ? (await checkDrain(cluster, node.id)).refusals : [];
   return [...volumes, ...pooled, ...copies, ...new Set([...directories, ...files]), ...ofDrain];
-}
-
-const isActive = (node: Node): boolean =>
-  isReady(node) && node.spec.availability === NodeSpecAvailability.ACTIVE;
-
-/** Why the tasks that a drain stops could not start again. */
-export async function drainObstacles(
-  { control, volumes }: Cluster,
-  node: Node,
-): Promise<readonly string[]> {
-  if (!isReady(node)) return [];
-  const [{ nodes }, { services }, { tasks }, listed] = await Promise.all([
-    control.ListNodes({}),
-    control.ListServices({}),
-    control.ListTasks({ filters: { desiredStates: [TaskState.RUNNING] } }),
-    unless(Code.UNIMPLEMENTED, volumes.ListNamedVolumes({ withAbilities: true })),
-  ]);
-  const targets = nodes.filter((each) => each.id !== node.id && isActive(each));
-  if (targets.length === 0 && isActive(node))
-    return ['no other node is ready and active to take its tasks'];
-  const here = new Set(
-    tasks.flatMap(({ nodeId, serviceId }) => (nodeId === node.id ? serviceId : [])),
-  );
-  return [
-    ...services.filter(({ id }) => here.has(id)).flatMap((each) => whyUnplaceable(each, targets)),
-    ...whyNoRoom(node, targets, services, tasks),
-    ...(listed?.volumes
-      .filter((volume) => isHeldBy(volume, node) && volume.mode === VolumeMode.FOLLOW)
-      .flatMap((volume) => whyImmovable(volume, node, targets, listed.nodes)) ?? []),
-  ];
 }

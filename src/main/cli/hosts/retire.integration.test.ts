@@ -4,23 +4,17 @@ import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { timestampOf } from '../../../shared/model/time.ts';
 import { Node, Service, Task } from '../../../shared/wire/gen/objects.ts';
-import {
-  NodeStatusState,
-  PortConfigPublishMode,
-  TaskState,
-} from '../../../shared/wire/gen/types.ts';
+import { NodeStatusState, TaskState } from '../../../shared/wire/gen/types.ts';
 import {
   VolumeMode,
   VolumeRecord,
   VolumeRecordState,
 } from '../../../shared/wire/gen/volume_records.ts';
-import { NamedVolume, NodeVolumeAbilities } from '../../../shared/wire/gen/volumes.ts';
 import { fails, ready, run, socket, useCluster } from '../../commands/testing/typed.ts';
 import { localSsh } from '../../cluster/ssh/testing/local-ssh.ts';
 import { volumeRecords } from '../../workloads/volumes/stored.ts';
 import { recordHosts } from '../remote/context-hosts.ts';
 import { updateContexts } from '../remote/contexts.ts';
-import { whyImmovable, whyNoRoom, whyUnplaceable } from './drain-obstacles.ts';
 import { Locator } from './locate.ts';
 import { deleteUfwRules } from './ufw-rules.ts';
 import { holdAnonymousVolumes } from './uninstall.ts';
@@ -53,13 +47,13 @@ test('[RET1] a node with the copy of a lost volume is not retired', async () => 
   );
 });
 
-const placed = (constraints: string[], maxReplicas = 0): Service =>
+const placed = (constraints: string[]): Service =>
   Service.create({
     id: 'db',
     spec: {
       annotations: { name: 'db' },
       mode: { case: 'replicated', value: { replicas: 2n } },
-      task: { placement: { constraints, maxReplicas } },
+      task: { placement: { constraints } },
     },
   });
 
@@ -75,57 +69,12 @@ test('[RET1] a node with a task that fits nowhere else is not drained', async ()
   await fails(
     'node:retire',
     ['h1', '--yes', '--no-uninstall'],
-    /service db would stop.*node.hostname==h1.*--force/,
+    /service db stops and waits .*node.hostname==h1.*--force/,
   );
   assert.equal(
     socket.store.view((view) => view.nodes.get('h1')?.spec.availability),
     node.spec.availability,
   );
-  assert.deepEqual(whyUnplaceable(placed(['node.hostname==h1']), [node]), []);
-  assert.deepEqual(whyUnplaceable(placed([], 2), [node]), []);
-  assert.match(whyUnplaceable(placed([], 1), [node]).join(), /room for only 1 /);
-});
-
-const taskOn = (nodeId: string, memoryBytes: number, publishedPort = 0, serviceId = 'web') =>
-  Task.create({
-    nodeId,
-    serviceId,
-    spec: { resources: { reservations: { memoryBytes } } },
-    endpoint: { ports: [{ publishMode: PortConfigPublishMode.HOST, publishedPort }] },
-  });
-
-test('[RET1] the replicas of a node must fit beside the reservations and host ports of the others', () => {
-  const targets = ['a', 'b'].map((id) =>
-    Node.create({ id, description: { resources: { memoryBytes: 10 } } }),
-  );
-  const services = [
-    Service.create({ id: 'web', spec: { mode: { case: 'replicated', value: {} } } }),
-    Service.create({ id: 'agent', spec: { mode: { case: 'global', value: {} } } }),
-  ];
-  const why = (...tasks: Task[]) => whyNoRoom(nodeAt('old'), targets, services, tasks).join();
-  assert.equal(why(...[4, 4, 6, 6].map((bytes) => taskOn('old', bytes))), '');
-  assert.match(why(taskOn('old', 6), taskOn('old', 6), taskOn('a', 5)), /no room.*\(memory\)/);
-  assert.equal(why(taskOn('old', 0, 80), taskOn('a', 0, 80), taskOn('b', 11, 81)), '');
-  assert.match(why(...['old', 'a', 'b'].map((id) => taskOn(id, 0, 80))), /\(host port 80\)/);
-  assert.equal(why(taskOn('old', 11, 0, 'agent')), '');
-});
-
-test('[RET1] a volume needs rsync on its node, and another node with rsync', () => {
-  const reports = [
-    { nodeId: 'fit', abilities: { hasRsync: true, freeBytes: 99 } },
-    { nodeId: 'full', abilities: { hasRsync: true } },
-    { nodeId: 'bare' },
-  ].map((each) => NodeVolumeAbilities.create(each));
-  const why = (home: string, ...targets: string[]): string =>
-    whyImmovable(
-      NamedVolume.create({ size: { bytes: 9 } }),
-      nodeAt(home),
-      targets.map((id) => nodeAt(id)),
-      reports,
-    ).join();
-  assert.equal(why('full', 'bare', 'fit'), '');
-  assert.match(why('bare', 'fit'), /node bare cannot copy/);
-  assert.match(why('fit', 'bare'), /node bare cannot copy/);
 });
 
 test('[UPG1] a recorded host that does not respond is not reported as unknown', async (t) => {

@@ -60,7 +60,13 @@ async function evacuate(
   if (node.status.state === NodeStatusState.DOWN) await drainNode(cluster, node.id);
   else {
     const options = { nodeId: node.id, name: nodeName(node), timeoutMs: 0, quiet: false };
-    await drain(cluster, terminal, { ...options, leaveVolumes: false, detach: false, force });
+    await drain(cluster, terminal, {
+      ...options,
+      leaveVolumes: false,
+      detach: false,
+      yes: true,
+      force,
+    });
   }
   if (force) return;
   const stranded = await strandedData(cluster, node, false);

@@ -15,13 +15,15 @@ import { drainNode } from '../../../shared/client/operator.ts';
 import { checkChange, textsOf, warningsAmong } from '../../../shared/client/consequences/check.ts';
 import { allVolumes } from '../../../shared/client/data-notes.ts';
 import { Replacements } from '../rollout/replacements.ts';
-import { unreplacedNotes } from '../rollout/unreplaced-tasks.ts';
+import { confirm } from '../confirm.ts';
 
 export type DrainOptions = WaitFlags & {
   readonly nodeId: string;
   readonly name: string;
   readonly leaveVolumes: boolean;
   readonly detach: boolean;
+  /** Consent to the outage of services that no other node can run. */
+  readonly yes: boolean;
   /** Data that stays behind is not an error. */
   readonly force?: boolean;
 };
@@ -30,8 +32,12 @@ type DrainCheck = {
   readonly refusals: readonly string[];
   /** Those of the refusals that are about room on the other nodes. */
   readonly lackOfRoom: readonly string[];
-  /** What stays behind or is not replaced, ready to print. */
+  /** What moves, waits, ends or stays behind, ready to print. */
   readonly notes: string;
+  /** Why tasks would wait for the node, or why the leader cannot say. */
+  readonly waits: readonly string[];
+  /** The services whose outage needs consent. */
+  readonly outages: readonly string[];
   /** An error for each service that cannot run until the node is active again. */
   readonly stranded: readonly string[];
 };
@@ -46,12 +52,20 @@ export async function checkDrain(
     ...each,
     text: withAllTitles(each.text, volumes),
   }));
-  const { tasks } = await cluster.control.ListTasks({ filters: { nodeIds: [nodeId] } });
-  const notes = warningsOf([...warningsAmong(found), ...unreplacedNotes(tasks)]);
   return {
     refusals: textsOf(found, 'refusal'),
     lackOfRoom: found.flatMap(({ code, text }) => (code === 'no-room' ? text : [])),
-    notes,
+    notes: warningsOf(warningsAmong(found)),
+    waits: found.flatMap(({ code, text }) =>
+      code === 'waits' || code === 'unknown-effects' ? text : [],
+    ),
+    outages: [
+      ...new Set(
+        found.flatMap(({ dangerous, code, service }) =>
+          dangerous && code === 'waits' ? service : [],
+        ),
+      ),
+    ],
     stranded: textsOf(found, 'failure'),
   };
 }
@@ -67,9 +81,14 @@ export async function drain(
   options: DrainOptions,
 ): Promise<void> {
   const { nodeId, name, leaveVolumes, detach, force = false } = options;
-  const { refusals, notes, stranded } = await checkDrain(cluster, nodeId, leaveVolumes);
+  const { refusals, notes, outages, stranded } = await checkDrain(cluster, nodeId, leaveVolumes);
   if (!force) refuseDrain(name, refusals);
   terminal.err(notes);
+  if (outages.length > 0)
+    await confirm(
+      options,
+      `This takes down ${outages.join(', ')} until node ${name} is active again.`,
+    );
   const listed = await allVolumes(cluster);
   const { tasks } = await cluster.control.ListTasks({ filters: { nodeIds: [nodeId] } });
   const drained = await unless(Code.UNIMPLEMENTED, cluster.volumes.Drain({ nodeId, leaveVolumes }));

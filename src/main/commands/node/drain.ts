@@ -3,6 +3,7 @@ import { Flags } from '@oclif/core';
 import { findNode } from '../../../shared/client/lookup.ts';
 import { argument } from '../../cli/flags/arguments.ts';
 import { ClientCommand } from '../../cli/base-commands/client-command.ts';
+import { yesFlag } from '../../cli/confirm.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { volumeWaitFlags } from '../../cli/volume/wait-flags.ts';
 import { timeoutMsOf } from '../../cli/rollout/wait.ts';
@@ -13,6 +14,7 @@ export class NodeDrainCommand extends ClientCommand {
   static override description =
     'Sets the availability to drain. A task with a volume in mode follow runs until its data has been ' +
     'copied. The drain is refused if the other nodes have no room for the volumes. ' +
+    'It asks first if a service would be down because no other node can run it, and needs --yes for that in a script. ' +
     'If a volume cannot move for another reason, its task stops and waits, and the command fails with the reason. ' +
     'The same applies to a task that is pinned by a bind mount.';
 
@@ -28,6 +30,7 @@ export class NodeDrainCommand extends ClientCommand {
         'Keep the volumes and bind mounts on the node, as for a reboot; their tasks stop until it is active again',
       default: false,
     }),
+    ...yesFlag,
     ...volumeWaitFlags,
   };
 
@@ -37,7 +40,7 @@ export class NodeDrainCommand extends ClientCommand {
     const leaveVolumes = flags['leave-volumes'];
     await withCluster(flags.socket, async (cluster) => {
       const { id: nodeId } = await findNode(cluster.control, args.node);
-      const { quiet, detach } = flags;
+      const { quiet, detach, yes } = flags;
       await drain(cluster, this.terminal, {
         nodeId,
         name: args.node,
@@ -45,6 +48,7 @@ export class NodeDrainCommand extends ClientCommand {
         timeoutMs,
         quiet,
         detach,
+        yes,
       });
       const isScript = this.terminal.columns === undefined;
       this.print(isScript || quiet || detach ? nodeId : `Node ${args.node} is drained`);

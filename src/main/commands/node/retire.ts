@@ -13,12 +13,7 @@ import { confirm, yesFlag } from '../../cli/confirm.ts';
 import { withCluster, withRemote } from '../../cli/connection.ts';
 import { accessWarnings } from '../../cli/hosts/key-access.ts';
 import { hostFlag, Locator } from '../../cli/hosts/locate.ts';
-import {
-  drainObstacles,
-  remainingManagers,
-  retireRefusal,
-  strandedData,
-} from '../../cli/hosts/retire-plan.ts';
+import { remainingManagers, retireRefusal, strandedData } from '../../cli/hosts/retire-plan.ts';
 import { retire, type Retirement } from '../../cli/hosts/retire.ts';
 import { volumesOnHost } from '../../cli/hosts/uninstall.ts';
 import { twoManagersWarning } from '../../cli/present/cluster-status.ts';
@@ -109,14 +104,14 @@ export class NodeRetireCommand extends ClientCommand {
   }
 
   async #checkData(cluster: Cluster, node: Node, { force, yes }: RetireFlags): Promise<void> {
-    const causes = [
-      ...(await strandedData(cluster, node, true)),
-      ...(await drainObstacles(cluster, node)),
-    ];
+    const { waits, notes } = await checkDrain(cluster, node.id);
+    const stranded = await strandedData(cluster, node, true);
+    // The tasks of data that stays wait too, and the data's own message has the fix.
+    const causes = stranded.length === 0 && isReady(node) ? waits : stranded;
     if (causes.length > 0 && !force)
       throw retireRefusal(node, ...causes.map((cause) => `${cause}. To accept that, add --force`));
     // The drain prints these notes too, but only after the confirmation.
-    this.terminal.err(warningsOf(causes) + (yes ? '' : (await checkDrain(cluster, node.id)).notes));
+    this.terminal.err(warningsOf(stranded) + (yes ? '' : notes));
   }
 }
 

@@ -160,6 +160,16 @@ export async function run(
   return terminal;
 }
 
+/** Gives the service a running task in its first slot. */
+export const startTask = (name: string, nodeId: string): Promise<void> =>
+  socket.store.update((tx) => {
+    const { id: serviceId, spec } = tx.services.byName(name) ?? assert.fail();
+    const { task, annotations: serviceAnnotations } = spec;
+    const running = { desiredState: TaskState.RUNNING, status: { state: TaskState.RUNNING } };
+    const place = { id: `${name}-${nodeId}`, serviceId, slot: 1, nodeId };
+    tx.tasks.create(Task.create({ ...place, ...running, spec: task, serviceAnnotations }));
+  });
+
 export function specOf(name: string): ServiceSpec {
   const services = socket.store.view((view) => [...view.services.all()]);
   const found = services.find(({ spec }) => spec.annotations.name === name);

@@ -48,10 +48,8 @@ for (const readonly of [true, false]) {
     assert.equal(check({ specs: [app(readonly, ['node.id==a'])] }), '');
   });
 
-  test(`[CHG35] a drain of the only node with a hand-made volume says that its ${user} waits`, () => {
-    const change = { drain: { nodeId: 'a' } };
-    assert.match(check(change, app(readonly), ['a']), /^service app stops and waits.*$/);
-    assert.doesNotMatch(check(change, app(readonly), ['a', 'b']), /waits/);
+  test(`[CHG35] a drain of the only node with a hand-made volume does not say that its ${user} leaves it`, () => {
+    assert.equal(check({ drain: { nodeId: 'a' } }, app(readonly), ['a']), '');
   });
 }
 

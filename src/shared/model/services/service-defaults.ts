@@ -25,7 +25,7 @@ import { defaultMonitorMsOf } from './monitor.ts';
 import { updateConfigOf } from './routed-updates.ts';
 
 /** Time for a container to stop by itself. */
-const DEFAULT_STOP_GRACE_PERIOD = Duration.create({ seconds: 10 });
+export const DEFAULT_STOP_GRACE_PERIOD = Duration.create({ seconds: 10 });
 
 const DEFAULT_RESTART_POLICY = RestartPolicy.create({
   condition: RestartPolicyRestartCondition.ANY,

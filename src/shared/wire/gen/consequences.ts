@@ -11,7 +11,16 @@ import {
   type Writer,
 } from '../runtime.ts';
 import { ServiceSpec } from './specs.ts';
+import { Duration } from './well-known.ts';
 import { VolumeMode } from './volume_records.ts';
+
+export const TaskFate = {
+  NO_FATE: 0,
+  MOVES: 1,
+  WAITS: 2,
+  ENDS: 3,
+} as const;
+export type TaskFate = (typeof TaskFate)[keyof typeof TaskFate];
 
 export type PlannedAction = {
   readonly service: string;
@@ -460,14 +469,16 @@ export const Consequence: Codec<Consequence> = {
 
 export type ListConsequencesResponse = {
   readonly consequences: readonly Consequence[];
+  readonly hasDrainEffects: boolean;
 };
 
-const KNOWN_ListConsequencesResponse: ReadonlySet<number> = new Set([1]);
+const KNOWN_ListConsequencesResponse: ReadonlySet<number> = new Set([1, 2]);
 export const ListConsequencesResponse: Codec<ListConsequencesResponse> = {
   name: 'skein.v1.ListConsequencesResponse',
   create(init: Init<ListConsequencesResponse> = {}): ListConsequencesResponse {
     return {
       consequences: (init.consequences ?? []).map((v) => Consequence.create(v)),
+      hasDrainEffects: init.hasDrainEffects ?? false,
     };
   },
   encode: (message) => encodeWith(ListConsequencesResponse.write, message),
@@ -475,6 +486,10 @@ export const ListConsequencesResponse: Codec<ListConsequencesResponse> = {
     decodeWith('skein.v1.ListConsequencesResponse', ListConsequencesResponse.read, bytes),
   write(w: Writer, m: ListConsequencesResponse): void {
     let mark = 0;
+    if (m.hasDrainEffects !== false) {
+      w.bool(m.hasDrainEffects);
+      w.varint(16);
+    }
     for (let i = m.consequences.length - 1; i >= 0; i -= 1) {
       mark = w.length;
       Consequence.write(w, m.consequences[i]!);
@@ -485,6 +500,7 @@ export const ListConsequencesResponse: Codec<ListConsequencesResponse> = {
   read(r: Reader, end: number): ListConsequencesResponse {
     let inner = 0;
     const _consequences: Consequence[] = [];
+    let _hasDrainEffects: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -492,12 +508,348 @@ export const ListConsequencesResponse: Codec<ListConsequencesResponse> = {
           _consequences.push(Consequence.read(r, (inner = r.nested(end))));
           r.leave(inner);
           break;
+        case 16:
+          _hasDrainEffects = r.bool();
+          break;
         default:
           r.skip(tag, KNOWN_ListConsequencesResponse);
       }
     }
     return {
       consequences: _consequences,
+      hasDrainEffects: _hasDrainEffects,
+    };
+  },
+};
+
+export type GetDrainEffectsRequest = {
+  readonly nodeId: string;
+  readonly leaveVolumes: boolean;
+  readonly keepAddresses: boolean;
+  readonly returningNodeIds: readonly string[];
+  readonly isLost: boolean;
+};
+
+const KNOWN_GetDrainEffectsRequest: ReadonlySet<number> = new Set([1, 2, 3, 4, 5]);
+export const GetDrainEffectsRequest: Codec<GetDrainEffectsRequest> = {
+  name: 'skein.v1.GetDrainEffectsRequest',
+  create(init: Init<GetDrainEffectsRequest> = {}): GetDrainEffectsRequest {
+    return {
+      nodeId: init.nodeId ?? '',
+      leaveVolumes: init.leaveVolumes ?? false,
+      keepAddresses: init.keepAddresses ?? false,
+      returningNodeIds: [...(init.returningNodeIds ?? [])],
+      isLost: init.isLost ?? false,
+    };
+  },
+  encode: (message) => encodeWith(GetDrainEffectsRequest.write, message),
+  decode: (bytes) =>
+    decodeWith('skein.v1.GetDrainEffectsRequest', GetDrainEffectsRequest.read, bytes),
+  write(w: Writer, m: GetDrainEffectsRequest): void {
+    if (m.isLost !== false) {
+      w.bool(m.isLost);
+      w.varint(40);
+    }
+    for (let i = m.returningNodeIds.length - 1; i >= 0; i -= 1) {
+      w.string(m.returningNodeIds[i]!);
+      w.varint(34);
+    }
+    if (m.keepAddresses !== false) {
+      w.bool(m.keepAddresses);
+      w.varint(24);
+    }
+    if (m.leaveVolumes !== false) {
+      w.bool(m.leaveVolumes);
+      w.varint(16);
+    }
+    if (m.nodeId !== '') {
+      w.string(m.nodeId);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): GetDrainEffectsRequest {
+    let _nodeId: string = '';
+    let _leaveVolumes: boolean = false;
+    let _keepAddresses: boolean = false;
+    const _returningNodeIds: string[] = [];
+    let _isLost: boolean = false;
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _nodeId = r.string();
+          break;
+        case 16:
+          _leaveVolumes = r.bool();
+          break;
+        case 24:
+          _keepAddresses = r.bool();
+          break;
+        case 34:
+          _returningNodeIds.push(r.string());
+          break;
+        case 40:
+          _isLost = r.bool();
+          break;
+        default:
+          r.skip(tag, KNOWN_GetDrainEffectsRequest);
+      }
+    }
+    return {
+      nodeId: _nodeId,
+      leaveVolumes: _leaveVolumes,
+      keepAddresses: _keepAddresses,
+      returningNodeIds: _returningNodeIds,
+      isLost: _isLost,
+    };
+  },
+};
+
+export type ServiceEffect = {
+  readonly service: string;
+  readonly fate: TaskFate;
+  readonly cause: string;
+  readonly isDown: boolean;
+  readonly isTied: boolean;
+  readonly volumeIds: readonly string[];
+  readonly taskIds: readonly string[];
+  readonly isJob: boolean;
+};
+
+const KNOWN_ServiceEffect: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8]);
+export const ServiceEffect: Codec<ServiceEffect> = {
+  name: 'skein.v1.ServiceEffect',
+  create(init: Init<ServiceEffect> = {}): ServiceEffect {
+    return {
+      service: init.service ?? '',
+      fate: init.fate ?? 0,
+      cause: init.cause ?? '',
+      isDown: init.isDown ?? false,
+      isTied: init.isTied ?? false,
+      volumeIds: [...(init.volumeIds ?? [])],
+      taskIds: [...(init.taskIds ?? [])],
+      isJob: init.isJob ?? false,
+    };
+  },
+  encode: (message) => encodeWith(ServiceEffect.write, message),
+  decode: (bytes) => decodeWith('skein.v1.ServiceEffect', ServiceEffect.read, bytes),
+  write(w: Writer, m: ServiceEffect): void {
+    if (m.isJob !== false) {
+      w.bool(m.isJob);
+      w.varint(64);
+    }
+    for (let i = m.taskIds.length - 1; i >= 0; i -= 1) {
+      w.string(m.taskIds[i]!);
+      w.varint(58);
+    }
+    for (let i = m.volumeIds.length - 1; i >= 0; i -= 1) {
+      w.string(m.volumeIds[i]!);
+      w.varint(50);
+    }
+    if (m.isTied !== false) {
+      w.bool(m.isTied);
+      w.varint(40);
+    }
+    if (m.isDown !== false) {
+      w.bool(m.isDown);
+      w.varint(32);
+    }
+    if (m.cause !== '') {
+      w.string(m.cause);
+      w.varint(26);
+    }
+    if (m.fate !== 0) {
+      w.signed(m.fate);
+      w.varint(16);
+    }
+    if (m.service !== '') {
+      w.string(m.service);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): ServiceEffect {
+    let _service: string = '';
+    let _fate: TaskFate = 0;
+    let _cause: string = '';
+    let _isDown: boolean = false;
+    let _isTied: boolean = false;
+    const _volumeIds: string[] = [];
+    const _taskIds: string[] = [];
+    let _isJob: boolean = false;
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _service = r.string();
+          break;
+        case 16:
+          _fate = r.int32() as TaskFate;
+          break;
+        case 26:
+          _cause = r.string();
+          break;
+        case 32:
+          _isDown = r.bool();
+          break;
+        case 40:
+          _isTied = r.bool();
+          break;
+        case 50:
+          _volumeIds.push(r.string());
+          break;
+        case 58:
+          _taskIds.push(r.string());
+          break;
+        case 64:
+          _isJob = r.bool();
+          break;
+        default:
+          r.skip(tag, KNOWN_ServiceEffect);
+      }
+    }
+    return {
+      service: _service,
+      fate: _fate,
+      cause: _cause,
+      isDown: _isDown,
+      isTied: _isTied,
+      volumeIds: _volumeIds,
+      taskIds: _taskIds,
+      isJob: _isJob,
+    };
+  },
+};
+
+export type StandbyMove = {
+  readonly volumeIds: readonly string[];
+  readonly nodeId: string;
+  readonly stopGracePeriod: Duration | undefined;
+  readonly slowestService: string;
+};
+
+const KNOWN_StandbyMove: ReadonlySet<number> = new Set([1, 2, 3, 4]);
+export const StandbyMove: Codec<StandbyMove> = {
+  name: 'skein.v1.StandbyMove',
+  create(init: Init<StandbyMove> = {}): StandbyMove {
+    return {
+      volumeIds: [...(init.volumeIds ?? [])],
+      nodeId: init.nodeId ?? '',
+      stopGracePeriod:
+        init.stopGracePeriod === undefined ? undefined : Duration.create(init.stopGracePeriod),
+      slowestService: init.slowestService ?? '',
+    };
+  },
+  encode: (message) => encodeWith(StandbyMove.write, message),
+  decode: (bytes) => decodeWith('skein.v1.StandbyMove', StandbyMove.read, bytes),
+  write(w: Writer, m: StandbyMove): void {
+    let mark = 0;
+    if (m.slowestService !== '') {
+      w.string(m.slowestService);
+      w.varint(34);
+    }
+    if (m.stopGracePeriod !== undefined) {
+      mark = w.length;
+      Duration.write(w, m.stopGracePeriod);
+      w.close(mark);
+      w.varint(26);
+    }
+    if (m.nodeId !== '') {
+      w.string(m.nodeId);
+      w.varint(18);
+    }
+    for (let i = m.volumeIds.length - 1; i >= 0; i -= 1) {
+      w.string(m.volumeIds[i]!);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): StandbyMove {
+    let inner = 0;
+    const _volumeIds: string[] = [];
+    let _nodeId: string = '';
+    let _stopGracePeriod: Duration | undefined;
+    let _slowestService: string = '';
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _volumeIds.push(r.string());
+          break;
+        case 18:
+          _nodeId = r.string();
+          break;
+        case 26:
+          _stopGracePeriod = Duration.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
+        case 34:
+          _slowestService = r.string();
+          break;
+        default:
+          r.skip(tag, KNOWN_StandbyMove);
+      }
+    }
+    return {
+      volumeIds: _volumeIds,
+      nodeId: _nodeId,
+      stopGracePeriod: _stopGracePeriod,
+      slowestService: _slowestService,
+    };
+  },
+};
+
+export type DrainEffects = {
+  readonly services: readonly ServiceEffect[];
+  readonly moves: readonly StandbyMove[];
+};
+
+const KNOWN_DrainEffects: ReadonlySet<number> = new Set([1, 2]);
+export const DrainEffects: Codec<DrainEffects> = {
+  name: 'skein.v1.DrainEffects',
+  create(init: Init<DrainEffects> = {}): DrainEffects {
+    return {
+      services: (init.services ?? []).map((v) => ServiceEffect.create(v)),
+      moves: (init.moves ?? []).map((v) => StandbyMove.create(v)),
+    };
+  },
+  encode: (message) => encodeWith(DrainEffects.write, message),
+  decode: (bytes) => decodeWith('skein.v1.DrainEffects', DrainEffects.read, bytes),
+  write(w: Writer, m: DrainEffects): void {
+    let mark = 0;
+    for (let i = m.moves.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      StandbyMove.write(w, m.moves[i]!);
+      w.close(mark);
+      w.varint(18);
+    }
+    for (let i = m.services.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      ServiceEffect.write(w, m.services[i]!);
+      w.close(mark);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): DrainEffects {
+    let inner = 0;
+    const _services: ServiceEffect[] = [];
+    const _moves: StandbyMove[] = [];
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _services.push(ServiceEffect.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
+        case 18:
+          _moves.push(StandbyMove.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
+        default:
+          r.skip(tag, KNOWN_DrainEffects);
+      }
+    }
+    return {
+      services: _services,
+      moves: _moves,
     };
   },
 };

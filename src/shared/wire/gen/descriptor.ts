@@ -2041,6 +2041,34 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
   ],
   'skein.v1.ListConsequencesResponse': [
     ['consequences', 'consequences', 1, 'skein.v1.Consequence', 'repeated'],
+    ['has_drain_effects', 'hasDrainEffects', 2, 'bool', 'optional'],
+  ],
+  'skein.v1.GetDrainEffectsRequest': [
+    ['node_id', 'nodeId', 1, 'string', 'optional'],
+    ['leave_volumes', 'leaveVolumes', 2, 'bool', 'optional'],
+    ['keep_addresses', 'keepAddresses', 3, 'bool', 'optional'],
+    ['returning_node_ids', 'returningNodeIds', 4, 'string', 'repeated'],
+    ['is_lost', 'isLost', 5, 'bool', 'optional'],
+  ],
+  'skein.v1.ServiceEffect': [
+    ['service', 'service', 1, 'string', 'optional'],
+    ['fate', 'fate', 2, 'skein.v1.TaskFate', 'optional'],
+    ['cause', 'cause', 3, 'string', 'optional'],
+    ['is_down', 'isDown', 4, 'bool', 'optional'],
+    ['is_tied', 'isTied', 5, 'bool', 'optional'],
+    ['volume_ids', 'volumeIds', 6, 'string', 'repeated'],
+    ['task_ids', 'taskIds', 7, 'string', 'repeated'],
+    ['is_job', 'isJob', 8, 'bool', 'optional'],
+  ],
+  'skein.v1.StandbyMove': [
+    ['volume_ids', 'volumeIds', 1, 'string', 'repeated'],
+    ['node_id', 'nodeId', 2, 'string', 'optional'],
+    ['stop_grace_period', 'stopGracePeriod', 3, 'google.protobuf.Duration', 'optional'],
+    ['slowest_service', 'slowestService', 4, 'string', 'optional'],
+  ],
+  'skein.v1.DrainEffects': [
+    ['services', 'services', 1, 'skein.v1.ServiceEffect', 'repeated'],
+    ['moves', 'moves', 2, 'skein.v1.StandbyMove', 'repeated'],
   ],
   'skein.v1.ListSentArchivesRequest': [['stack', 'stack', 1, 'string', 'optional']],
   'skein.v1.DeployedArchive': [
@@ -2669,6 +2697,11 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['written_targets', 'writtenTargets', 130, 'string', 'repeated'],
     ['unwatched_node_ids', 'unwatchedNodeIds', 131, 'string', 'repeated'],
     ['written_image_volumes', 'writtenImageVolumes', 132, 'string', 'repeated'],
+    ['kept_addresses', 'keptAddresses', 133, 'skein.v1.KeptAddress', 'repeated'],
+  ],
+  'skein.v1.KeptAddress': [
+    ['slot', 'slot', 1, 'uint32', 'optional'],
+    ['node_id', 'nodeId', 2, 'string', 'optional'],
   ],
   'skein.v1.AnonymousRecord': [
     ['service_id', 'serviceId', 1, 'string', 'optional'],
@@ -4583,6 +4616,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
   'skein.v1.DrainVolumesRequest': [
     ['node_id', 'nodeId', 1, 'string', 'optional'],
     ['leave_volumes', 'leaveVolumes', 2, 'bool', 'optional'],
+    ['keep_addresses', 'keepAddresses', 3, 'bool', 'optional'],
   ],
   'skein.v1.DrainVolumesResponse': [],
   'skein.v1.RemoveSetAsideRequest': [
@@ -4835,6 +4869,7 @@ export const ENUMS: Readonly<Record<string, Readonly<Record<string, number>>>> =
     CAPTURED: 5,
     STORING: 6,
   },
+  'skein.v1.TaskFate': { NO_FATE: 0, MOVES: 1, WAITS: 2, ENDS: 3 },
   'skein.v1.ClaimDiskResponse.Verdict': { CURRENT: 0, UNDECIDED: 1, OLDER: 2, DUPLICATE: 3 },
   'skein.v1.TransferKind': { LIVE: 0, FINAL: 1, CAPTURE: 2, DIRECTORY: 3 },
   'skein.v1.VolumeJobStatus.State': { RUNNING: 0, DONE: 1, FAILED: 2 },

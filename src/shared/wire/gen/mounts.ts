@@ -21,10 +21,11 @@ export type ServiceMountsRecord = {
   readonly writtenTargets: readonly string[];
   readonly unwatchedNodeIds: readonly string[];
   readonly writtenImageVolumes: readonly string[];
+  readonly keptAddresses: readonly KeptAddress[];
 };
 
 const KNOWN_ServiceMountsRecord: ReadonlySet<number> = new Set([
-  1, 2, 3, 4, 5, 120, 121, 130, 131, 132,
+  1, 2, 3, 4, 5, 120, 121, 130, 131, 132, 133,
 ]);
 export const ServiceMountsRecord: Codec<ServiceMountsRecord> = {
   name: 'skein.v1.ServiceMountsRecord',
@@ -40,12 +41,19 @@ export const ServiceMountsRecord: Codec<ServiceMountsRecord> = {
       writtenTargets: [...(init.writtenTargets ?? [])],
       unwatchedNodeIds: [...(init.unwatchedNodeIds ?? [])],
       writtenImageVolumes: [...(init.writtenImageVolumes ?? [])],
+      keptAddresses: (init.keptAddresses ?? []).map((v) => KeptAddress.create(v)),
     };
   },
   encode: (message) => encodeWith(ServiceMountsRecord.write, message),
   decode: (bytes) => decodeWith('skein.v1.ServiceMountsRecord', ServiceMountsRecord.read, bytes),
   write(w: Writer, m: ServiceMountsRecord): void {
     let mark = 0;
+    for (let i = m.keptAddresses.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      KeptAddress.write(w, m.keptAddresses[i]!);
+      w.close(mark);
+      w.varint(1066);
+    }
     for (let i = m.writtenImageVolumes.length - 1; i >= 0; i -= 1) {
       w.string(m.writtenImageVolumes[i]!);
       w.varint(1058);
@@ -103,6 +111,7 @@ export const ServiceMountsRecord: Codec<ServiceMountsRecord> = {
     const _writtenTargets: string[] = [];
     const _unwatchedNodeIds: string[] = [];
     const _writtenImageVolumes: string[] = [];
+    const _keptAddresses: KeptAddress[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -138,6 +147,10 @@ export const ServiceMountsRecord: Codec<ServiceMountsRecord> = {
         case 1058:
           _writtenImageVolumes.push(r.string());
           break;
+        case 1066:
+          _keptAddresses.push(KeptAddress.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
         default:
           r.skip(tag, KNOWN_ServiceMountsRecord);
       }
@@ -153,6 +166,56 @@ export const ServiceMountsRecord: Codec<ServiceMountsRecord> = {
       writtenTargets: _writtenTargets,
       unwatchedNodeIds: _unwatchedNodeIds,
       writtenImageVolumes: _writtenImageVolumes,
+      keptAddresses: _keptAddresses,
+    };
+  },
+};
+
+export type KeptAddress = {
+  readonly slot: number;
+  readonly nodeId: string;
+};
+
+const KNOWN_KeptAddress: ReadonlySet<number> = new Set([1, 2]);
+export const KeptAddress: Codec<KeptAddress> = {
+  name: 'skein.v1.KeptAddress',
+  create(init: Init<KeptAddress> = {}): KeptAddress {
+    return {
+      slot: init.slot ?? 0,
+      nodeId: init.nodeId ?? '',
+    };
+  },
+  encode: (message) => encodeWith(KeptAddress.write, message),
+  decode: (bytes) => decodeWith('skein.v1.KeptAddress', KeptAddress.read, bytes),
+  write(w: Writer, m: KeptAddress): void {
+    if (m.nodeId !== '') {
+      w.string(m.nodeId);
+      w.varint(18);
+    }
+    if (m.slot !== 0) {
+      w.varint(m.slot);
+      w.varint(8);
+    }
+  },
+  read(r: Reader, end: number): KeptAddress {
+    let _slot: number = 0;
+    let _nodeId: string = '';
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 8:
+          _slot = r.uint32();
+          break;
+        case 18:
+          _nodeId = r.string();
+          break;
+        default:
+          r.skip(tag, KNOWN_KeptAddress);
+      }
+    }
+    return {
+      slot: _slot,
+      nodeId: _nodeId,
     };
   },
 };

@@ -216,6 +216,8 @@ import {
   RemoveCompanionResponse,
 } from './companions.ts';
 import {
+  DrainEffects,
+  GetDrainEffectsRequest,
   ListConsequencesResponse,
   ListSentArchivesRequest,
   ListSentArchivesResponse,
@@ -1544,6 +1546,15 @@ export const SERVICES = {
       responseStream: false,
       roles: ['swarm-manager'],
       access: 'operator',
+    },
+    GetDrainEffects: {
+      path: '/skein.v1.Consequences/GetDrainEffects',
+      request: GetDrainEffectsRequest,
+      response: DrainEffects,
+      requestStream: false,
+      responseStream: false,
+      roles: ['swarm-manager'],
+      access: 'viewer',
     },
     ListSentArchives: {
       path: '/skein.v1.Consequences/ListSentArchives',

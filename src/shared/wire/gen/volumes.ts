@@ -2252,20 +2252,26 @@ export const FailOverVolumeResponse: Codec<FailOverVolumeResponse> = {
 export type DrainVolumesRequest = {
   readonly nodeId: string;
   readonly leaveVolumes: boolean;
+  readonly keepAddresses: boolean;
 };
 
-const KNOWN_DrainVolumesRequest: ReadonlySet<number> = new Set([1, 2]);
+const KNOWN_DrainVolumesRequest: ReadonlySet<number> = new Set([1, 2, 3]);
 export const DrainVolumesRequest: Codec<DrainVolumesRequest> = {
   name: 'skein.v1.DrainVolumesRequest',
   create(init: Init<DrainVolumesRequest> = {}): DrainVolumesRequest {
     return {
       nodeId: init.nodeId ?? '',
       leaveVolumes: init.leaveVolumes ?? false,
+      keepAddresses: init.keepAddresses ?? false,
     };
   },
   encode: (message) => encodeWith(DrainVolumesRequest.write, message),
   decode: (bytes) => decodeWith('skein.v1.DrainVolumesRequest', DrainVolumesRequest.read, bytes),
   write(w: Writer, m: DrainVolumesRequest): void {
+    if (m.keepAddresses !== false) {
+      w.bool(m.keepAddresses);
+      w.varint(24);
+    }
     if (m.leaveVolumes !== false) {
       w.bool(m.leaveVolumes);
       w.varint(16);
@@ -2278,6 +2284,7 @@ export const DrainVolumesRequest: Codec<DrainVolumesRequest> = {
   read(r: Reader, end: number): DrainVolumesRequest {
     let _nodeId: string = '';
     let _leaveVolumes: boolean = false;
+    let _keepAddresses: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -2287,6 +2294,9 @@ export const DrainVolumesRequest: Codec<DrainVolumesRequest> = {
         case 16:
           _leaveVolumes = r.bool();
           break;
+        case 24:
+          _keepAddresses = r.bool();
+          break;
         default:
           r.skip(tag, KNOWN_DrainVolumesRequest);
       }
@@ -2294,6 +2304,7 @@ export const DrainVolumesRequest: Codec<DrainVolumesRequest> = {
     return {
       nodeId: _nodeId,
       leaveVolumes: _leaveVolumes,
+      keepAddresses: _keepAddresses,
     };
   },
 };

@@ -1,5 +1,6 @@
 /** Reads the cluster, and groups its nodes by host. */
 import type { Cluster } from '../../../../shared/client/cluster.ts';
+import { ifOffered } from '../../../../shared/client/consequences/check.ts';
 import { nodeName } from '../../../../shared/client/diagnosis/diagnosis.ts';
 import { requireFeature } from '../../../../shared/client/features.ts';
 import { serviceConditions } from '../../../../shared/client/service-conditions.ts';
@@ -8,6 +9,7 @@ import { isAvailable } from '../../../../shared/model/nodes/node-status.ts';
 import { isRun } from '../../../../shared/model/services/runs.ts';
 import { isServing } from '../../../../shared/model/tasks/task-condition.ts';
 import { Code, unless } from '../../../../shared/rpc/errors.ts';
+import type { DrainEffects } from '../../../../shared/wire/gen/consequences.ts';
 import type { Node, Service, Task } from '../../../../shared/wire/gen/objects.ts';
 import {
   NodeStatusState,
@@ -16,6 +18,21 @@ import {
 } from '../../../../shared/wire/gen/types.ts';
 import { machineOf } from '../../../workloads/volumes/machines.ts';
 import { readRepeating } from './swarm-defaults.ts';
+
+/** Asks the leader about each host that has all the tasks of a service. */
+async function readLosses(cluster: Cluster, hosts: Hosts, services: Iterable<readonly Task[]>) {
+  const losses = new Map<string, DrainEffects | undefined>();
+  for (const tasks of services) {
+    const [nodeId = '', ...others] = tasks.map((task) => task.nodeId);
+    const [host = '', ...further] = hosts.of([nodeId, ...others]);
+    if (further.length > 0 || losses.has(host)) continue;
+    losses.set(
+      host,
+      await ifOffered(cluster.consequences.GetDrainEffects({ nodeId, isLost: true })),
+    );
+  }
+  return losses;
+}
 
 export async function readFacts(cluster: Cluster) {
   // A Docker Engine as leader has no backup targets or drills to examine.
@@ -61,6 +78,7 @@ export async function readFacts(cluster: Cluster) {
     (task) => nodesById.has(task.nodeId) && isServing(task, nodesById.get(task.nodeId)),
   );
   const byService = Map.groupBy(running, ({ serviceId }) => serviceId);
+  const losses = await readLosses(cluster, hosts, byService.values());
   return {
     nowMs: cluster.clock.nowMs(),
     spec: clusters[0]?.spec,
@@ -68,6 +86,8 @@ export async function readFacts(cluster: Cluster) {
     networks,
     services: services.filter(({ spec }) => !isRun(spec.annotations)),
     runningOf: ({ id }: Service): readonly Task[] => byService.get(id) ?? [],
+    /** What the loss of a service's only host does. Undefined under a leader of version 0.7. */
+    lossOf: (host: string) => losses.get(host),
     /** Undefined if the manager cannot judge it. */
     conditionOf: ({ id }: Service) => conditions?.get(id),
     /** The IDs of services that Swarm's defaults have restarted after exit code 0. */

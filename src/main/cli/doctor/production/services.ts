@@ -16,6 +16,7 @@ import { isStopped } from '../../../../shared/model/stopped.ts';
 import { volumeNameOf } from '../../../../shared/model/data/volume-names.ts';
 import { isSticky, localVolumesOf } from '../../../../shared/model/data/volumes.ts';
 import { stackOf } from '../../../../shared/stack/labels.ts';
+import { TaskFate } from '../../../../shared/wire/gen/consequences.ts';
 import type { ServiceData } from '../../../../shared/wire/gen/mounts.ts';
 import type { Service } from '../../../../shared/wire/gen/objects.ts';
 import { RestartPolicyRestartCondition } from '../../../../shared/wire/gen/types.ts';
@@ -131,12 +132,14 @@ function* ofTasks(facts: Facts, service: Service, data: ServiceData | undefined)
   );
   if (hosts.length > 1 || followsVolume) return;
   const lack = secondHostFix(facts, host, [service]);
-  const isReplaced =
-    lack === undefined &&
-    facts.hosts.keepsQuorumWithout(host) &&
-    !(data?.stays && data.directories.length > 0) &&
-    (data?.stateFiles.length ?? 0) === 0 &&
-    spec.task.restart?.condition !== RestartPolicyRestartCondition.NONE;
+  const effects = facts.lossOf(host)?.services.filter((each) => each.service === name);
+  const hasQuorum = facts.hosts.keepsQuorumWithout(host);
+  const isReplaced = hasQuorum && effects?.some(({ fate }) => fate === TaskFate.MOVES) === true;
+  const cause = effects?.find(({ fate }) => fate !== TaskFate.MOVES)?.cause;
+  const outage =
+    effects === undefined && hasQuorum
+      ? 'is down, and the leader is too old to say whether another host can run it'
+      : `stays down${cause === undefined || lack !== undefined ? '' : `: ${cause}`}`;
   // A second scheduler would run everything twice.
   const isWorker = replicasOf(service) === 1n && !hasClients(facts, service);
   const workerSeverity = isReplaced ? 'note' : 'risk';
@@ -144,7 +147,7 @@ function* ofTasks(facts: Facts, service: Service, data: ServiceData | undefined)
     code: replicasOf(service) === 1n ? 'single-replica' : 'single-host',
     severity: isWorker ? workerSeverity : 'outage',
     hosts,
-    text: `service ${name} ${isReplaced ? 'is down until it has started on another host' : 'stays down'}`,
+    text: `service ${name} ${isReplaced ? 'is down until it has started on another host' : outage}`,
     ...(localWrites(service, data).some(isBoundVolume)
       ? {
           advice:

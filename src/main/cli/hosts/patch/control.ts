@@ -31,7 +31,7 @@ export type Control = {
   unmark(nodeId: string): Promise<void>;
   /** Waits until the node is out of the managed DNS records, and of the resolvers' caches. */
   withdraw(nodeId: string): Promise<void>;
-  /** Leaves the volumes on the node. */
+  /** Leaves the volumes on the node, and the tasks that are reached at its address. */
   beginDrain(nodeId: string): Promise<void>;
   endDrain(nodeId: string, availability: NodeSpecAvailability): Promise<void>;
   /** Names the services that start first, because a leader of version 0.7 would also move the others (PAT8). */
@@ -126,7 +126,7 @@ export const controlOf = (cluster: Cluster, terminal: Terminal, timeoutMs: numbe
   unmark: (nodeId) => changeMark(cluster, nodeId, () => undefined),
   withdraw: (nodeId) => withdraw(cluster, terminal, nodeId, timeoutMs),
   beginDrain: async (nodeId) => {
-    await cluster.volumes.Drain({ nodeId, leaveVolumes: true }, CALL);
+    await cluster.volumes.Drain({ nodeId, leaveVolumes: true, keepAddresses: true }, CALL);
   },
   endDrain: async (nodeId, availability) => {
     await (availability === NodeSpecAvailability.PAUSE ? pauseNode : activateNode)(cluster, nodeId);

@@ -4,7 +4,9 @@ import { nodeName } from '../../../../shared/client/diagnosis/diagnosis.ts';
 import type { Warning } from '../../../../shared/client/consequences/check.ts';
 import { sizeText } from '../../../../shared/kit/size-text.ts';
 import { volumeTitle } from '../../../../shared/model/data/volume-titles.ts';
+import { DEFAULT_STOP_GRACE_PERIOD } from '../../../../shared/model/services/service-defaults.ts';
 import { isDrained } from '../../../../shared/model/states.ts';
+import { durationText } from '../../../../shared/model/time.ts';
 import type { Node } from '../../../../shared/wire/gen/objects.ts';
 import { warningsOf } from '../../present/plan.ts';
 import { tableOf } from '../../present/table.ts';
@@ -24,6 +26,11 @@ function moveText({ volumes, target }: Move): string {
   const verb = volumes.length === 1 ? 'moves to its' : 'move to their';
   return `${volumes.map(volumeTitle).join(', ')}${size} ${verb} standby on ${nodeName(target)}`;
 }
+
+const moveNote = ({ volumes, stopGracePeriod, slowestService }: Move): string =>
+  `the services of ${volumes.map(volumeTitle).join(', ')} are down until all have stopped, which may take ` +
+  `${durationText(stopGracePeriod ?? DEFAULT_STOP_GRACE_PERIOD)} (the stop grace period of ${slowestService}), and the last changes are copied. ` +
+  'If that takes longer than a reboot, add --leave-volumes';
 
 function effectsText(step: Step): string {
   const { node, moves, waiting, progress, reboots, drains } = step;
@@ -46,6 +53,7 @@ function notesOf({ steps }: Plan, state: State): readonly Warning[] {
   const isPublic = rebooted.some(({ node }) =>
     state.ports.some(({ nodeId }) => nodeId === node.id),
   );
+  const moving = [...new Set(rebooted.flatMap((step) => step.moving))].toSorted();
   const notes = [
     state.managers.members.length < 3 &&
       rebooted.some(({ node }) => node.managerStatus !== undefined) &&
@@ -54,8 +62,8 @@ function notesOf({ steps }: Plan, state: State): readonly Warning[] {
       state.nodes.length > 1 &&
       state.dnsHosts.length === 0 &&
       'Skein manages no DNS records here, so visitors reach a server while it reboots, unless a load balancer checks it',
-    rebooted.some(({ moves }) => moves.length > 0) &&
-      'a service is down while the last changes of its volumes are copied. If that takes longer than a reboot, add --leave-volumes',
+    moving.length > 0 && `the tasks of ${moving.join(', ')} are replaced on other servers`,
+    ...rebooted.flatMap(({ moves }) => moves).map(moveNote),
   ];
   return [
     ...new Set(steps.flatMap(({ warnings }) => warnings)),

@@ -1,24 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Consequence } from '../../../../shared/wire/gen/consequences.ts';
+import { Consequence, DrainEffects, TaskFate } from '../../../../shared/wire/gen/consequences.ts';
 import { NodeSpecAvailability } from '../../../../shared/wire/gen/specs.ts';
-import {
-  Placement,
-  RestartPolicy,
-  RestartPolicyRestartCondition,
-  TaskState,
-} from '../../../../shared/wire/gen/types.ts';
-import {
-  StartCheck,
-  StartCheckState,
-  VolumeMode,
-} from '../../../../shared/wire/gen/volume_records.ts';
-import type { TaskSpec } from '../../../../shared/wire/gen/specs.ts';
 import { baselineOf } from './baseline.ts';
 import { planText } from './plan-text.ts';
 import { hasSameEffects, type Plan, type PlanOptions, planPatch, type Server } from './plan.ts';
 import { progressText } from './progress.ts';
-import type { State } from './state.ts';
 import { type Layout, World } from './testing/world.ts';
 
 const { ACTIVE, PAUSE, DRAIN } = NodeSpecAvailability;
@@ -27,13 +14,12 @@ const CURRENT = { isDue: false };
 const THREE = [DUE, DUE, DUE];
 
 type Changes = Partial<PlanOptions> & {
-  readonly state?: (state: State) => State;
   readonly servers?: (servers: readonly Server[]) => readonly Server[];
 };
 
 function planOf(from: World | Layout, changes: Changes = {}): Plan & { readonly text: string } {
   const world = from instanceof World ? from : new World(from);
-  const state = changes.state?.(world.state()) ?? world.state();
+  const state = world.state();
   const servers = changes.servers?.(world.survey(state)) ?? world.survey(state);
   const plan = planPatch(state, servers, { leavesVolumes: false, hasAutolock: false, ...changes });
   const details = new Map(
@@ -53,47 +39,6 @@ const outline = ({ steps }: Plan): readonly string[] =>
       ...waiting,
     ].join(' '),
   );
-
-const withTaskSpec =
-  (name: string, change: Partial<TaskSpec>) =>
-  (state: State): State => ({
-    ...state,
-    services: state.services.map((each) =>
-      each.id === name
-        ? { ...each, spec: { ...each.spec, task: { ...each.spec.task, ...change } } }
-        : each,
-    ),
-    tasks: state.tasks.map((each) =>
-      each.serviceId === name ? { ...each, spec: { ...each.spec, ...change } } : each,
-    ),
-  });
-
-const pinned = (state: State): State => ({
-  ...state,
-  volumes: state.volumes.map((each) => ({ ...each, mode: VolumeMode.PINNED })),
-});
-
-const shared = (state: State): State => ({
-  ...state,
-  volumes: state.volumes.map((each) => ({
-    ...each,
-    usedBy: ['db0'],
-    record: each.record && { ...each.record, users: [{ service: 'db0', slot: 1 }] },
-  })),
-});
-
-const NO_RESTART = {
-  restart: RestartPolicy.create({ condition: RestartPolicyRestartCondition.NONE }),
-};
-
-const withEndedTask = (state: State): State => ({
-  ...withTaskSpec('db0', NO_RESTART)(state),
-  tasks: state.tasks.map((task) =>
-    task.serviceId === 'db0'
-      ? { ...task, status: { ...task.status, state: TaskState.COMPLETE } }
-      : task,
-  ),
-});
 
 test('[PAT1] a server is due for an upgrade, for a change since its boot, or for the end of an earlier run', () => {
   const world = new World({ servers: [CURRENT, CURRENT, CURRENT, DUE], volumes: [] });
@@ -140,52 +85,11 @@ test('[PAT3] data waits for its server unless it can move to a standby that is d
   assert.deepEqual(outline(planOf(layout)), ['s0 data0>s1']);
   for (const plan of [
     planOf(layout, { leavesVolumes: true }),
-    planOf(layout, { state: pinned }),
-    planOf(layout, { state: withTaskSpec('db0', NO_RESTART) }),
     planOf(layout, { servers: (all) => all.filter(({ node }) => node.id !== 's1') }),
     planOf({ ...layout, servers: [DUE, { ...CURRENT, availability: PAUSE }, CURRENT] }),
   ]) {
     assert.deepEqual(outline(plan), ['s0 db0']);
     assert.ok(!hasSameEffects(plan, planOf(layout)));
-  }
-});
-
-test('[PAT3] a migration that shares the volume rules out a move only while it runs', () => {
-  const layout = { servers: [DUE, CURRENT, CURRENT], volumes: [{ home: 0, standby: 1 }] };
-  assert.deepEqual(outline(planOf(layout, { state: withEndedTask })), ['s0 data0>s1']);
-});
-
-test("[PAT3] a standby's failed check rules out a move, unless the standby is drained for its own turn", () => {
-  const layout = { servers: [DUE, CURRENT, CURRENT], volumes: [{ home: 0, standby: 1 }] };
-  for (const [check, staysDuringDrain, expected] of [
-    [StartCheckState.FAILED, false, 's0 db0'],
-    [StartCheckState.FAILED, true, 's0 data0>s1'],
-    [StartCheckState.CHECKING, false, 's0 data0>s1'],
-  ] as const) {
-    const startChecks = [StartCheck.create({ place: { nodeId: 's1' }, state: check })];
-    const checked = (state: State): State => ({
-      ...state,
-      volumes: state.volumes.map(({ record = assert.fail(), ...volume }) => {
-        const standbys = record.standbys.map((each) => ({ ...each, staysDuringDrain }));
-        return { ...volume, record: { ...record, startChecks, standbys } };
-      }),
-    });
-    assert.deepEqual(outline(planOf(layout, { state: checked })), [expected]);
-  }
-});
-
-test('[PAT3] the volumes of one task move only if all have the same standby', () => {
-  for (const [standby, expected] of [
-    [1, 's0 data0,data1>s1'],
-    [2, 's0 db0'],
-    [undefined, 's0 db0'],
-  ] as const) {
-    const volumes = [
-      { home: 0, standby: 1 },
-      { home: 0, standby },
-    ];
-    const plan = planOf({ servers: [DUE, CURRENT, CURRENT], volumes }, { state: shared });
-    assert.deepEqual(outline(plan), [expected]);
   }
 });
 
@@ -198,18 +102,36 @@ test('[PAT4] the plan says what moves, waits, pauses or does not return', () => 
     's2     manager   1',
     's0     leader    3, with the kernel   data0 moves to its standby on s1; db1 waits until it returns',
   ]);
-  const placement = Placement.create({ constraints: ['node.hostname==s0'] });
+  const effects = DrainEffects.create({
+    services: [
+      { service: 'proxy', fate: TaskFate.WAITS, isDown: true, cause: 'it has its address' },
+      { service: 'import', fate: TaskFate.ENDS, cause: 'its restart condition is none' },
+      { service: 'web', fate: TaskFate.MOVES },
+      { service: 'db0', fate: TaskFate.WAITS, volumeIds: ['data0'] },
+    ],
+    moves: [
+      {
+        volumeIds: ['data0'],
+        nodeId: 's1',
+        stopGracePeriod: { seconds: 3600 },
+        slowestService: 'worker',
+      },
+    ],
+  });
+  const { text } = planOf(world, {
+    servers: (all) => all.map((each, at) => (at === 0 ? { ...each, effects } : each)),
+  });
+  for (const expected of [
+    /data0 moves to its standby on s1; proxy waits until it returns/,
+    /Warning: service proxy stops and waits until node s0 is active again: it has its address/,
+    /Warning: patching s0 stops a task of service import, which is not replaced/,
+    /Note: the tasks of db0, web are replaced on other servers/,
+    /may take 1h \(the stop grace period of worker\)/,
+  ])
+    assert.match(text, expected);
   assert.match(
-    planOf(world, { state: withTaskSpec('web', { placement }) }).text,
-    /db1, web wait until/,
-  );
-  assert.match(
-    planOf(world, { state: withTaskSpec('web', NO_RESTART) }).text,
-    /Warning: patching s0 stops a task of service web, which is not replaced/,
-  );
-  assert.match(
-    planOf({ servers: [DUE], volumes: [] }).text,
-    /not drained, because .*; web waits until it returns\nNote: with fewer than three managers/,
+    planOf({ servers: [DUE], volumes: [{ home: 0 }] }).text,
+    /not drained, because .*; db0 waits until it returns\nNote: with fewer than three managers/,
   );
 });
 

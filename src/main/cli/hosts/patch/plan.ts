@@ -1,40 +1,35 @@
 /** Which servers `cluster patch` reboots, in which order, and what becomes of their data (PAT1 to PAT4). Pure. */
-import { boundServices } from '../../../../shared/client/consequences/facts.ts';
+import { endText, waitText } from '../../../../shared/client/consequences/drain-effects.ts';
 import { nodeName } from '../../../../shared/client/diagnosis/diagnosis.ts';
-import { ANONYMOUS } from '../../../../shared/model/data/node-data.ts';
-import { completeCopiesOf } from '../../../../shared/model/data/volume-moves.ts';
-import { shareTask, tiedGroups } from '../../../../shared/model/data/volume-siblings.ts';
-import { isSticky } from '../../../../shared/model/data/volumes.ts';
 import { isAvailable } from '../../../../shared/model/nodes/node-status.ts';
 import { isDrained } from '../../../../shared/model/states.ts';
-import type { Consequence } from '../../../../shared/wire/gen/consequences.ts';
+import {
+  type Consequence,
+  type DrainEffects,
+  type StandbyMove,
+  TaskFate,
+} from '../../../../shared/wire/gen/consequences.ts';
 import type { Node } from '../../../../shared/wire/gen/objects.ts';
 import { NodeSpecAvailability } from '../../../../shared/wire/gen/specs.ts';
-import {
-  StartCheckState,
-  VolumeMode,
-  VolumeOperationKind,
-  type VolumeRecord,
-  VolumeRecordState,
-} from '../../../../shared/wire/gen/volume_records.ts';
 import type { NamedVolume } from '../../../../shared/wire/gen/volumes.ts';
 import { whyQuorumNeeds } from '../../restart-quorum.ts';
-import { unreplacedNotes } from '../../rollout/unreplaced-tasks.ts';
-import { allowedNodes, replicasWithoutRoom } from '../drain-obstacles.ts';
 import { inRestartOrder } from '../readiness.ts';
-import { isRestarted, whyNodeWorse } from './baseline.ts';
+import { whyNodeWorse } from './baseline.ts';
 import type { HostFacts } from './host.ts';
-import { type State, tasksOn } from './state.ts';
+import type { State } from './state.ts';
 
 export type Server = HostFacts & {
   readonly node: Node;
   /** Of a drain that leaves the volumes. */
   readonly consequences: readonly Consequence[];
+  /** The leader's answer for the patch's drain, if no volume moved first. */
+  readonly effects: DrainEffects;
 };
 
-type Volume = NamedVolume & { readonly record: VolumeRecord };
-
-export type Move = { readonly volumes: readonly Volume[]; readonly target: Node };
+export type Move = Pick<StandbyMove, 'stopGracePeriod' | 'slowestService'> & {
+  readonly volumes: readonly NamedVolume[];
+  readonly target: Node;
+};
 
 export type Step = Server & {
   /** False if only the end of an earlier run is missing. */
@@ -44,6 +39,8 @@ export type Step = Server & {
   readonly moves: readonly Move[];
   /** The names of the services whose tasks on this server wait for it. */
   readonly waiting: readonly string[];
+  /** Those whose tasks are replaced on other servers, with their volumes or without any. */
+  readonly moving: readonly string[];
   readonly warnings: readonly string[];
 };
 
@@ -63,77 +60,14 @@ const needsReboot = ({ packages, hasChangedSinceBoot }: Server): boolean =>
 const isUnfinished = ({ progress }: Server): boolean => progress !== undefined;
 
 /** Whether an earlier run has drained it, and has not ended that drain. */
-export const isOut = ({ node, progress }: Server): boolean =>
+export const isOut = ({ node, progress }: Pick<Server, 'node' | 'progress'>): boolean =>
   progress?.restore !== undefined && isDrained(node);
 
-/** A volume that is moving counts for its target, so that a repeated run does not plan its move again. */
-function volumesOn({ volumes }: State, { id }: Node): readonly Volume[] {
-  return volumes.flatMap((volume) => {
-    const { record, mode, nodeIds } = volume;
-    if (record?.state !== VolumeRecordState.BOUND || !isSticky(mode)) return [];
-    const { kind, target } = record.operation ?? {};
-    const homes = kind === VolumeOperationKind.MOVE && target ? [target.nodeId] : nodeIds;
-    return homes.includes(id) && boundServices(volume).length > 0 ? { ...volume, record } : [];
-  });
-}
-
-const hasFailedCheck = ({ startChecks }: VolumeRecord, nodeId = ''): boolean =>
-  startChecks.some(
-    ({ place, state }) => place?.nodeId === nodeId && state === StartCheckState.FAILED,
-  );
-
-/**
- * The nodes that have a complete copy, and are not known to be unable to start the tasks. A standby that an earlier run
- * has left drained is checked again when it is done (VMOV130).
- */
-export const standbysOf = (record: VolumeRecord): readonly string[] =>
-  completeCopiesOf(record)
-    .filter(
-      ({ place, staysDuringDrain }) => staysDuringDrain || !hasFailedCheck(record, place?.nodeId),
-    )
-    .flatMap(({ place }) => place?.nodeId ?? []);
-
-/** The leader also moves the volumes of a stack together if they share their copies. */
-const stayTogether = ({ record: a }: Volume, { record: b }: Volume): boolean =>
-  shareTask(a, b) ||
-  (a.stack !== '' && a.stack === b.stack && standbysOf(a).some((id) => standbysOf(b).includes(id)));
-
-/** The nodes that are a standby of the whole group. An anonymous volume without copies goes with the others. */
-function standbysOfAll(state: State, group: readonly Volume[]): readonly Node[] {
-  const users = new Set(group.flatMap(boundServices));
-  const live = new Set(
-    state.nodes.flatMap((node) => tasksOn(state, node)).map(({ serviceId }) => serviceId),
-  );
-  // A job that has ended has no task that the move could interrupt.
-  const running = state.services.filter(
-    ({ id, spec }) => users.has(spec.annotations.name) && live.has(id),
-  );
-  const canMove =
-    group.every(({ mode }) => mode === VolumeMode.FOLLOW) && running.every(isRestarted);
-  const copied = group.filter(
-    ({ name, record }) => record.standbys.length > 0 || !ANONYMOUS.test(name),
-  );
-  if (!canMove || copied.length === 0) return [];
-  return state.nodes.filter(({ id }) =>
-    copied.every(({ record }) => standbysOf(record).includes(id)),
-  );
-}
-
-/** The services with a replica on the node that none of the targets allows or has room for. */
-function unplaceable(state: State, node: Node, targets: readonly Node[]): readonly string[] {
-  const own = new Set(tasksOn(state, node).map(({ serviceId }) => serviceId));
-  const { services, tasks } = state;
-  const excluded = services.filter(({ id, spec: { mode, task } }) => {
-    if (!own.has(id) || mode?.case !== 'replicated') return false;
-    const allowed = allowedNodes(task, targets).length;
-    const perNode = task.placement?.maxReplicas ?? 0;
-    return allowed === 0 || (perNode > 0 && allowed * perNode < mode.value.replicas);
-  });
-  return [
-    ...excluded.filter(isRestarted).map(({ spec }) => spec.annotations.name),
-    ...replicasWithoutRoom(node, targets, services, tasks).map(({ service }) => service),
-  ];
-}
+/** The IDs of the nodes that take tasks again once the drains of earlier runs have ended. */
+export const returningIds = (servers: readonly Pick<Server, 'node' | 'progress'>[]): string[] =>
+  servers
+    .filter((server) => isOut(server) && server.progress?.restore === NodeSpecAvailability.ACTIVE)
+    .map(({ node }) => node.id);
 
 type Situation = PlanOptions & {
   readonly state: State;
@@ -145,46 +79,68 @@ type Situation = PlanOptions & {
 
 type Candidate = {
   readonly step: Step;
-  /** How many groups of volumes would wait, although their standby could take them later in the run. */
+  /** How many volumes would wait, although their standby could take them later in the run. */
   readonly missedMoves: number;
 };
 
+/** Of the moves that the leader offers, the first for each volume whose target is one of these. */
+function movesTo(targets: readonly Node[], { effects }: Server, state: State): readonly Move[] {
+  const moves: Move[] = [];
+  for (const { volumeIds, nodeId, ...grace } of effects.moves) {
+    const target = targets.find(({ id }) => id === nodeId);
+    const volumes = state.volumes.filter(({ id }) => volumeIds.includes(id));
+    const isTaken = moves.some((move) => move.volumes.some((each) => volumes.includes(each)));
+    if (target !== undefined && !isTaken) moves.push({ ...grace, volumes, target });
+  }
+  return moves;
+}
+
+const volumeIdsOf = (moves: readonly Move[]): ReadonlySet<string> =>
+  new Set(moves.flatMap(({ volumes }) => volumes.map(({ id }) => id)));
+
+/** The plan has the leader's effects for its own kind of drain. */
+const OF_EFFECTS: ReadonlySet<string> = new Set(['waits', 'ends']);
+
 function candidateOf(server: Server, situation: Situation): Candidate {
   const { state, active, done, leavesVolumes } = situation;
-  const { node, consequences } = server;
+  const { node, consequences, effects } = server;
   const others = active.filter(({ id }) => id !== node.id);
   const reboots = needsReboot(server);
   const drains = isOut(server) || (reboots && others.length > 0 && !isDrained(node));
-  const step = { ...server, reboots, drains, moves: [], waiting: [], warnings: [] };
+  const step = { ...server, reboots, drains, moves: [], waiting: [], moving: [], warnings: [] };
   if (!reboots) return { step, missedMoves: 0 };
 
-  const volumes = volumesOn(state, node);
-  const mayMove = drains && !isDrained(node) && !leavesVolumes;
-  const groups = tiedGroups(volumes, stayTogether).map((group) => {
-    const standbys = (mayMove ? standbysOfAll(state, group) : []).filter((each) =>
-      others.includes(each),
-    );
-    return { group, standbys, target: standbys.find(({ id }) => done.has(id)) };
-  });
-  const moves = groups.flatMap(({ group, target }) => (target ? { volumes: group, target } : []));
-  const staying = groups.filter(({ target }) => target === undefined);
-  const moving = new Set(moves.flatMap((move) => move.volumes.flatMap(boundServices)));
-  const waiting = new Set([
-    ...staying.flatMap(({ group }) => group.flatMap(boundServices)),
-    ...unplaceable(state, node, others).filter((name) => !moving.has(name)),
-  ]);
-  const planned = new Set(
-    state.volumes.filter(({ mode }) => isSticky(mode)).map(({ name }) => name),
+  const standbys = drains && !isDrained(node) && !leavesVolumes ? others : [];
+  const moves = movesTo(
+    standbys.filter(({ id }) => done.has(id)),
+    server,
+    state,
   );
+  const moved = volumeIdsOf(moves);
+  const {
+    ending = [],
+    waiting = [],
+    moving = [],
+  } = Object.groupBy(effects.services, ({ fate, volumeIds }) => {
+    if (fate === TaskFate.ENDS) return 'ending';
+    return fate === TaskFate.WAITS && !volumeIds.some((id) => moved.has(id)) ? 'waiting' : 'moving';
+  });
   const warnings = [
     ...(drains ? consequences : [])
-      .filter(({ severity, data }) => severity === 'warning' && !planned.has(data))
+      .filter(({ severity, code }) => severity === 'warning' && !OF_EFFECTS.has(code))
       .map(({ text }) => text),
-    ...unreplacedNotes(tasksOn(state, node), `patching ${nodeName(node)}`),
+    // That tasks wait for their volumes, or for the only server, needs no explanation.
+    ...(drains ? waiting : [])
+      .filter(({ volumeIds }) => volumeIds.length === 0)
+      .map((effect) => waitText(effect, nodeName(node))),
+    ...ending.map((effect) => endText(effect, `patching ${nodeName(node)}`)),
+  ];
+  const namesOf = (list: typeof waiting): string[] => [
+    ...new Set(list.map(({ service }) => service)),
   ];
   return {
-    step: { ...step, moves, waiting: [...waiting].toSorted(), warnings },
-    missedMoves: staying.filter(({ standbys }) => standbys.length > 0).length,
+    step: { ...step, moves, waiting: namesOf(waiting), moving: namesOf(moving), warnings },
+    missedMoves: volumeIdsOf(movesTo(standbys, server, state)).difference(moved).size,
   };
 }
 
@@ -210,17 +166,15 @@ export function planPatch(state: State, servers: readonly Server[], options: Pla
   const { due = [], current = [] } = Object.groupBy(servers, (server) =>
     needsReboot(server) || isUnfinished(server) ? 'due' : 'current',
   );
-  const returning = servers.filter(
-    (server) => isOut(server) && server.progress?.restore === NodeSpecAvailability.ACTIVE,
-  );
-  const active = state.nodes.filter(
-    (node) => isAvailable(node) || returning.some((server) => server.node.id === node.id),
-  );
+  const returning = returningIds(servers);
+  const active = state.nodes.filter((node) => isAvailable(node) || returning.includes(node.id));
   const done = new Set(current.map(({ node }) => node.id));
   const situation = { ...options, state, active, done };
   const rank = ({ step, missedMoves }: Candidate): number => {
     if (isUnfinished(step)) return isOut(step) ? -2 : -1;
-    return volumesOn(state, step.node).length === 0 ? 0 : 1 + missedMoves;
+    const { services, moves } = step.effects;
+    const hasData = moves.length > 0 || services.some(({ volumeIds }) => volumeIds.length > 0);
+    return hasData ? 1 + missedMoves : 0;
   };
   const ordered = inRestartOrder(due, state.managers);
   const steps: Step[] = [];

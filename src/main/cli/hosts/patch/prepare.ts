@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import type { Cluster } from '../../../../shared/client/cluster.ts';
 import { checkChange } from '../../../../shared/client/consequences/check.ts';
 import { ClientError } from '../../../../shared/client/errors.ts';
+import { requireFeature, requireOfSkeinManagers } from '../../../../shared/client/features.ts';
 import { findNode } from '../../../../shared/client/lookup.ts';
 import { nodesInOrder } from '../../../../shared/client/text/node-text.ts';
 import { withAllTitles } from '../../../../shared/model/data/volume-titles.ts';
@@ -15,7 +16,7 @@ import { type ClaimedHost, newOwner } from '../claim.ts';
 import type { Locator } from '../locate.ts';
 import { addressOf, examineAll, refusalOf, type Report, skippedManagers } from '../survey.ts';
 import { type PackageDetails, PatchHost } from './host.ts';
-import { type Plan, planPatch } from './plan.ts';
+import { type Plan, planPatch, returningIds } from './plan.ts';
 import { readState, type State } from './state.ts';
 
 const POLL_MS = 2000;
@@ -98,7 +99,10 @@ export async function makePlan(
     cluster.control.ListClusters({}),
   ]);
   const nodes = nodesInOrder(state.nodes).filter(({ id }) => byNode.has(id));
-  const servers = await examineAll('patch', nodes, async (node) => {
+  await requireFeature(cluster, 'drain-effects');
+  // Another manager may lead after a reboot, and must then keep the tasks that wait for a server's address.
+  await requireOfSkeinManagers(cluster, 'drain-effects');
+  const inspected = await examineAll('patch', nodes, async (node) => {
     const [facts, found] = await Promise.all([
       (byNode.get(node.id) ?? assert.fail('no host')).inspect(),
       checkChange(cluster, { drain: { nodeId: node.id, leaveVolumes: true } }),
@@ -109,6 +113,17 @@ export async function makePlan(
     }));
     return { ...facts, node, consequences };
   });
+  const drain = {
+    leaveVolumes: true,
+    keepAddresses: true,
+    returningNodeIds: returningIds(inspected),
+  };
+  const servers = await Promise.all(
+    inspected.map(async (server) => ({
+      ...server,
+      effects: await cluster.consequences.GetDrainEffects({ ...drain, nodeId: server.node.id }),
+    })),
+  );
   const hasAutolock = clusters.some(({ spec }) => spec.encryptionConfig.autoLockManagers);
   const plan = planPatch(state, servers, { leavesVolumes, hasAutolock });
   if (plan.obstacles.length > 0) throw refusalOf('patch', plan.obstacles);

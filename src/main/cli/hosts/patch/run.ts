@@ -1,7 +1,11 @@
 /** Carries out the plan of `cluster patch`, one server at a time (PAT5 to PAT13). */
 import assert from 'node:assert/strict';
 import { nodeName, skeinCommand } from '../../../../shared/client/diagnosis/diagnosis.ts';
-import { movedDataOn, operationText } from '../../../../shared/model/data/volume-moves.ts';
+import {
+  movedDataOn,
+  operationText,
+  standbysOf,
+} from '../../../../shared/model/data/volume-moves.ts';
 import { volumeTitle } from '../../../../shared/model/data/volume-titles.ts';
 import { hasFailed, isDrained } from '../../../../shared/model/states.ts';
 import { RpcError } from '../../../../shared/rpc/errors.ts';
@@ -24,7 +28,7 @@ import type { Control } from './control.ts';
 import { Downtime, secondsText } from './downtime.ts';
 import { EndedTasks } from './ended-tasks.ts';
 import { INSTALLED, type PatchHost, REFUSED } from './host.ts';
-import { isOut, type Plan, standbysOf, type Step } from './plan.ts';
+import { isOut, type Plan, type Step } from './plan.ts';
 import type { Progress } from './progress.ts';
 import type { State } from './state.ts';
 import { isTransient, Waits, type Why } from './waits.ts';

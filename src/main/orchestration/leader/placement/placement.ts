@@ -32,6 +32,7 @@ import type {
   Reconciliation,
   Enqueue,
 } from '../../../cluster/store/controller.ts';
+import { releaseAddress } from '../../../workloads/volumes/node-data/kept-addresses.ts';
 import { claimDirectories } from '../volumes/data-pin.ts';
 import { hasData } from '../volumes/task-pin.ts';
 import { VolumeClaims } from '../volumes/claim.ts';
@@ -354,6 +355,7 @@ export class Placement implements Controller {
     if (!this.#withVolumes.claim(tx, row, node, this.#leading.env.newId)) return false;
     if (!this.#claims.claim(tx, row, node)) return false;
     claimDirectories(tx, row, node, this.#leading.env);
+    releaseAddress(tx, row, this.#leading.env.newId);
     return true;
   }
 

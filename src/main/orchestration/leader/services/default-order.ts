@@ -2,6 +2,7 @@
  * Adjusts a service's rules for one slot, using facts that its spec does not show: those that
  * decide the update order (SVC70, BIND19), and its image's volumes (ANON8).
  */
+import { usesHostNetwork } from '../../../workloads/volumes/node-data/kept-addresses.ts';
 import { hasComposeDefaults } from '../../../../shared/model/compose-defaults.ts';
 import { claimantOfSlot, specDataUses } from '../../../../shared/model/data/data.ts';
 import { isSameContainer } from '../../../../shared/model/data/node-data.ts';
@@ -51,9 +52,7 @@ function orderFactsOf(view: View, service: Service, rows: readonly TaskRow[]): O
       ? specDataUses(service.spec, reported).map(({ target }) => target)
       : written,
     policyOf: (use) => policyOf(view, use),
-    isOnHostNetwork: task.networks.some(
-      ({ target }) => view.networks.get(target)?.spec.annotations.name === 'host',
-    ),
+    isOnHostNetwork: usesHostNetwork(view, task),
   };
 }
 

@@ -24,6 +24,7 @@ import { placeOf } from '../../../workloads/volumes/stored.ts';
 import { gatheringText, type Pin, pinOf, whyNotOn } from './pin.ts';
 import { CAUSE_WORDS } from '../../../../shared/model/tasks/task-cause.ts';
 import { volumeHolderIn } from './anonymous.ts';
+import { withKeptAddress } from './address-pin.ts';
 import { withHolders } from './holder-pin.ts';
 import { withFileTies } from './file-pin.ts';
 
@@ -35,7 +36,7 @@ export function homesOf(view: View, claimant: Claimant): readonly string[] | und
 
 /** The pin of the named volumes, narrowed to the host that has the directories and the changed files. */
 export const dataPinOf = (view: View, claimant: Claimant): Pin =>
-  [withDirectories, withFileTies, withHolders, withWatchedHost].reduce(
+  [withDirectories, withFileTies, withHolders, withWatchedHost, withKeptAddress].reduce(
     (pin, rule) => rule(view, claimant, pin),
     pinOf(view, claimant),
   );

@@ -21,7 +21,7 @@ import {
   type Search,
   stateOn,
 } from '../../../workloads/volumes/node-data/find-sources.ts';
-import type { PathSurvey } from '../../../workloads/volumes/node-data/path-survey.ts';
+import type { KnownPaths } from '../../../workloads/volumes/node-data/path-survey.ts';
 import {
   locatesSources,
   ownSources,
@@ -42,7 +42,7 @@ type Surveyed = { readonly search: Search; readonly sources: readonly Source[] }
 /** Undefined if the task has no source to look for. */
 function surveyed(
   view: View,
-  survey: Pick<PathSurvey, 'known'>,
+  survey: KnownPaths,
   row: TaskRow,
   allowed: readonly string[] | undefined,
 ): Surveyed | 'asking' | undefined {
@@ -74,7 +74,7 @@ function surveyed(
 /** @param pin what the records of the task's data allow */
 export function withSources(
   view: View,
-  survey: Pick<PathSurvey, 'known'> | undefined,
+  survey: KnownPaths | undefined,
   row: TaskRow,
   pin: Pin,
 ): Pin {
@@ -99,7 +99,7 @@ export function withSources(
 /** Records the node in the transaction that assigns the task, and with that its permission to create directories. */
 export function claimSources(
   tx: Transaction,
-  survey: Pick<PathSurvey, 'known'> | undefined,
+  survey: KnownPaths | undefined,
   { row, node, pin }: { readonly row: TaskRow; readonly node: Node; readonly pin: Pin },
   newId: () => string,
 ): boolean {

@@ -17,6 +17,7 @@ import { withSources } from './source-pin.ts';
 import { type CanTake, withStackVolumes } from './stack-pin.ts';
 import { withKeptFiles } from './file-pin.ts';
 import type { VolumeInventory } from '../../../workloads/volumes/inventory.ts';
+import type { KnownPaths } from '../../../workloads/volumes/node-data/path-survey.ts';
 
 type Subject = {
   readonly view: View;
@@ -24,6 +25,7 @@ type Subject = {
   /** What the nodes have reported outside the store. */
   readonly inventory: VolumeInventory | undefined;
   readonly canTake: CanTake | undefined;
+  readonly paths: KnownPaths | undefined;
 };
 
 /** Gets what the earlier rules allow. Undefined leaves that as it is. */
@@ -51,7 +53,7 @@ const RULES: readonly Rule[] = [
     return preferred === undefined ? pin : { ...pin, preferred };
   }),
   ({ view, row, inventory }, pin) => inventory && withComposeData(view, inventory, row, pin),
-  ({ view, row, inventory }, pin) => inventory && withSources(view, inventory.paths, row, pin),
+  ({ view, row, paths }, pin) => withSources(view, paths, row, pin),
   ({ view, row, inventory }, pin) => inventory && withKeptFiles(view, row, pin),
   ({ view, row, canTake }, pin) => canTake && withStackVolumes(view, row, pin, canTake),
   ({ view, row, canTake }, pin) => canTake && withGroupRoom(view, row, pin, canTake),
@@ -68,8 +70,9 @@ export function taskPinOf(
   row: TaskRow,
   inventory?: VolumeInventory,
   canTake?: CanTake,
+  paths: KnownPaths | undefined = inventory?.paths,
 ): Pin {
-  const subject = { view, row, inventory, canTake };
+  const subject = { view, row, inventory, canTake, paths };
   let pin = NO_PIN;
   for (const rule of RULES) if (pin.problem === '') pin = rule(subject, pin) ?? pin;
   return pin;

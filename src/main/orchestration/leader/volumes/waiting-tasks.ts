@@ -31,6 +31,7 @@ import { containerLabelsOf, joinsOf } from '../../../../shared/model/tasks/host-
 import { claimSources } from './source-pin.ts';
 import type { Node } from '../../../../shared/wire/gen/objects.ts';
 import { anonymousRecords } from '../../../workloads/volumes/node-data/anonymous-records.ts';
+import { keptAddressesOf } from '../../../workloads/volumes/node-data/kept-addresses.ts';
 
 type Model = Pick<TaskRow, 'serviceId' | 'shared'>;
 
@@ -113,7 +114,9 @@ export class WaitingTasks {
       const service = view.services.get(serviceId);
       return (
         service !== undefined &&
-        (hasAnonymousVolumes(view, service) || staysOnWatchedHost(service.spec))
+        (hasAnonymousVolumes(view, service) ||
+          staysOnWatchedHost(service.spec) ||
+          keptAddressesOf(view, serviceId).length > 0)
       );
     });
   }
@@ -144,7 +147,7 @@ export class WaitingTasks {
       if (change.kind === 'service') services.add(change.object.id);
       if ((bindRecords.of(change) ?? serviceMountsRecords.of(change)) !== undefined)
         hasBindRecords = true;
-      const kept = anonymousRecords.of(change);
+      const kept = anonymousRecords.of(change) ?? serviceMountsRecords.of(change);
       if (kept !== undefined) services.add(kept.value.serviceId);
       const stored =
         volumeRecords.of(change) ?? volumePolicies.of(change) ?? removedData.of(change);

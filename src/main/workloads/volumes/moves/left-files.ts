@@ -39,11 +39,6 @@ function* stranded(
     const text = `service ${name} would stop, because ${what} cannot be copied to another node. ${ways}`;
     yield { ...left(name, tie, text), severity: 'refusal' };
   }
-  yield left(
-    name,
-    tie,
-    `service ${name} cannot run until node ${hostname} is active again: ${what} stays behind`,
-  );
   const text =
     `cannot move service ${name}: ${what} is on node ${hostname}, so its task waits for ` +
     `"${skeinCommand('node', 'update', '--availability', 'active', hostname)}". ${ways}`;

@@ -4,6 +4,8 @@ import type { PathState } from '../../../../shared/model/data/host-paths.ts';
 /** By path, then by node ID. A node that has not answered is absent. */
 export type PathFindings = ReadonlyMap<string, ReadonlyMap<string, PathState>>;
 
+export type KnownPaths = Pick<PathSurvey, 'known'>;
+
 /** While a task waits, a user may create or delete the path. */
 const REPEAT_MS = 5000;
 

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { ClientError } from '../../../../../shared/client/errors.ts';
 import { clusterStatus } from '../../../../../shared/client/nodes/cluster-status.ts';
 import { Code, RpcError } from '../../../../../shared/rpc/errors.ts';
+import { DrainEffects, TaskFate } from '../../../../../shared/wire/gen/consequences.ts';
 import { Node, Service, Task } from '../../../../../shared/wire/gen/objects.ts';
 import { StatusResponse } from '../../../../../shared/wire/gen/operations.ts';
 import { ServiceCondition } from '../../../../../shared/wire/gen/problems.ts';
@@ -248,7 +249,18 @@ export class World {
     return state.nodes.map((node) => {
       const { packages, hasChangedSinceBoot, note } = this.server(node.id);
       const progress = progressIn(note, node.id);
-      return { node, packages, hasChangedSinceBoot, progress, consequences: [] };
+      const here = this.volumes.filter(({ home, target }) => (target ?? home).id === node.id);
+      const effects = DrainEffects.create({
+        services: here.map(({ name }) => ({
+          service: name.replace('data', 'db'),
+          fate: TaskFate.WAITS,
+          volumeIds: [name],
+        })),
+        moves: here.flatMap(({ name, standby }) =>
+          standby ? { volumeIds: [name], nodeId: standby.id } : [],
+        ),
+      });
+      return { node, packages, hasChangedSinceBoot, progress, consequences: [], effects };
     });
   }
 

@@ -1,0 +1,102 @@
+/** Assigns tasks in a dry run, by their pins and the placement rules. The scheduler may choose other nodes, so a tight fit can still fail. */
+import { constraintTest } from '../../../../shared/model/placement/constraints.ts';
+import { isLive } from '../../../../shared/model/states.ts';
+import type { Node } from '../../../../shared/wire/gen/objects.ts';
+import { TaskState } from '../../../../shared/wire/gen/types.ts';
+import type { Transaction } from '../../../cluster/store/transaction.ts';
+import type { TaskRow } from '../../../cluster/store/view.ts';
+import type { VolumeInventory } from '../../../workloads/volumes/inventory.ts';
+import type { KnownPaths } from '../../../workloads/volumes/node-data/path-survey.ts';
+import { canRunTasks, profileOf } from '../placement/facts.ts';
+import { compareRanks, Spread } from '../rebalance/core/spread.ts';
+import { Hosts, networkOf } from '../rebalance/read.ts';
+import type { Context } from '../volume-moves/context.ts';
+import { type Placeable, refusalsText, whyNoPlace } from '../volume-moves/targets.ts';
+import { taskPinOf } from '../volumes/task-pin.ts';
+
+export type DryRun = Context & {
+  readonly tx: Transaction;
+  readonly inventory: VolumeInventory;
+  readonly paths: KnownPaths | undefined;
+};
+
+export type Wait = { readonly cause: string; readonly isTied: boolean };
+
+export class Placer {
+  readonly #run: DryRun;
+  readonly #from: Node;
+  readonly #targets: readonly Node[];
+  readonly #hosts = new Hosts();
+  readonly #services = new Map<string, Placeable>();
+
+  constructor(run: DryRun, from: Node, targets: Iterable<Node>) {
+    this.#run = run;
+    this.#from = from;
+    this.#targets = [...targets].filter(canRunTasks).toSorted((a, b) => (a.id < b.id ? -1 : 1));
+    for (const node of this.#targets) this.#hosts.load(run.tx, node);
+  }
+
+  /** Returns why the tasks that are left wait, by ID. A task that joins another gets its turn again after that one. */
+  placeAll(rows: readonly TaskRow[]): ReadonlyMap<string, Wait> {
+    const waits = new Map<string, Wait>();
+    for (const row of rows) {
+      const wait = this.#place(row);
+      if (wait !== undefined) waits.set(row.id, wait);
+    }
+    return waits.size === rows.length
+      ? waits
+      : this.placeAll(rows.filter(({ id }) => waits.has(id)));
+  }
+
+  #place(row: TaskRow): Wait | undefined {
+    const { tx, inventory, paths } = this.#run;
+    const { problem, homes, lead } = taskPinOf(tx, row, inventory, undefined, paths);
+    if (problem !== '') return { cause: problem, isTied: true };
+    const task = this.#services.getOrInsertComputed(row.serviceId, () => this.#read(row));
+    const { profile, spread } = task;
+    const from = this.#hosts.of(this.#from);
+    const allowed = this.#targets.filter(constraintTest(profile.constraints));
+    const candidates = allowed
+      .filter(({ id }) => homes?.includes(id) !== false)
+      .map((node) => {
+        const host = this.#hosts.of(node);
+        return { host, rank: spread.rank(host, from), refusal: whyNoPlace(node, host, from, task) };
+      });
+    const [best] = candidates
+      .filter(({ refusal }) => refusal === undefined)
+      .toSorted((a, b) => compareRanks(a.rank, b.rank));
+    if (best !== undefined) {
+      spread.move(from, best.host);
+      tx.tasks.patch(row.id, { nodeId: best.host.id, state: TaskState.ASSIGNED });
+      return undefined;
+    }
+    if (this.#targets.length === 0)
+      return { cause: 'no other node is ready and active', isTied: false };
+    const cause =
+      allowed.length === 0
+        ? `no other active node meets its constraints (${profile.constraints.join(', ')})`
+        : refusalsText(candidates.flatMap(({ refusal }) => refusal ?? [])) || lead;
+    return { cause, isTied: false };
+  }
+
+  /** A replacement has the service's spec, whose placement may differ from the task's. */
+  #read(row: TaskRow): Placeable {
+    const { tx } = this.#run;
+    const sample = row.toTask();
+    const {
+      task: spec = sample.spec,
+      annotations: serviceAnnotations = sample.serviceAnnotations,
+    } = tx.services.get(row.serviceId)?.spec ?? {};
+    const profile = profileOf({ ...sample, spec, serviceAnnotations });
+    const tasks = tx.tasks
+      .byService(row.serviceId)
+      .filter(isLive)
+      .map(({ id, slot, nodeId }) => ({
+        id,
+        slot,
+        host: this.#hosts.of(tx.nodes.get(nodeId) ?? this.#from),
+      }));
+    const spread = new Spread({ profile, network: networkOf(sample), tasks });
+    return { service: serviceAnnotations.name, profile, spread };
+  }
+}
