@@ -1,6 +1,6 @@
 /** Which servers `cluster patch` reboots, in which order, and what becomes of their data (PAT1 to PAT4). Pure. */
 import { endText, waitText } from '../../../../shared/client/consequences/drain-effects.ts';
-import { nodeName } from '../../../../shared/client/diagnosis/diagnosis.ts';
+import { nodeName, skeinCommand } from '../../../../shared/client/diagnosis/diagnosis.ts';
 import { isAvailable } from '../../../../shared/model/nodes/node-status.ts';
 import { isDrained } from '../../../../shared/model/states.ts';
 import {
@@ -145,7 +145,7 @@ function candidateOf(server: Server, situation: Situation): Candidate {
 }
 
 function obstaclesOf(step: Step, steps: readonly Step[], situation: Situation): readonly string[] {
-  const { node, reboots, drains, consequences } = step;
+  const { node, reboots, drains, consequences, waiting } = step;
   const { state, hasAutolock } = situation;
   if (!reboots) return [];
   // The run waits for a server that an earlier run has left, and checks the quorum again before each reboot.
@@ -153,6 +153,9 @@ function obstaclesOf(step: Step, steps: readonly Step[], situation: Situation): 
   return [
     hasAutolock && node.managerStatus !== undefined
       ? 'with autolock, a manager stays locked after a reboot; patch it by hand (docs/guides/upgrades.md)'
+      : undefined,
+    node.spec.availability === NodeSpecAvailability.PAUSE && waiting.length > 0
+      ? `it is paused, so the tasks of ${waiting.join(', ')} would not start again; run "${skeinCommand('node', 'update', '--availability', 'active', nodeName(node))}" first`
       : undefined,
     isNext ? whyQuorumNeeds(state.managers, node)?.replaceAll('\n', ' ') : undefined,
     ...(drains ? consequences : []).map(({ severity, text }) =>
