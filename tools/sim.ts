@@ -7,7 +7,7 @@
  * `--rebalancing` that of moves, with `--spread` that of the spread after updates,
  * with `--jobs` that of the features' jobs, with `--volumes` that of named volumes,
  * with `--volume-life` that of a stack's volumes from their creation to their removal,
- * and with `--failover` that of their leases.
+ * with `--failover` that of their leases, and with `--patch` that of `skein cluster patch`.
  */
 import { parseArgs } from 'node:util';
 import { FAILOVER_BUGS } from '../test/sim/failover/planted.ts';
@@ -15,6 +15,7 @@ import { JOB_BUGS } from '../test/sim/leader/jobs/planted.ts';
 import { OUTAGE_BUGS } from '../test/sim/leader/outage-bugs.ts';
 import { LEADER_BUGS } from '../test/sim/leader/planted.ts';
 import { REBALANCING_BUGS } from '../test/sim/leader/rebalancing-bugs.ts';
+import { PATCH_BUGS } from '../test/sim/patch/planted.ts';
 import { BUGS, plant } from '../test/sim/planted.ts';
 import { LIFE_BUGS } from '../test/sim/volumes/life/planted.ts';
 import { VOLUME_BUGS } from '../test/sim/volumes/planted.ts';
@@ -29,6 +30,7 @@ const { values } = parseArgs({
     volumes: { type: 'boolean', default: false },
     'volume-life': { type: 'boolean', default: false },
     failover: { type: 'boolean', default: false },
+    patch: { type: 'boolean', default: false },
     seed: { type: 'string' },
     seeds: { type: 'string', default: '100' },
     from: { type: 'string', default: '1' },
@@ -53,6 +55,8 @@ function simulation() {
     return { bugs: LIFE_BUGS, load: () => import('../test/sim/volumes/life/simulation.ts') };
   if (values.failover)
     return { bugs: FAILOVER_BUGS, load: () => import('../test/sim/failover/simulation.ts') };
+  if (values.patch)
+    return { bugs: PATCH_BUGS, load: () => import('../test/sim/patch/simulation.ts') };
   if (values.leader)
     return { bugs: LEADER_BUGS, load: () => import('../test/sim/leader/simulation.ts') };
   return { bugs: BUGS, load: () => import('../test/sim/simulation.ts') };
@@ -74,6 +78,7 @@ const flags = [
   values.volumes ? ' --volumes' : '',
   values['volume-life'] ? ' --volume-life' : '',
   values.failover ? ' --failover' : '',
+  values.patch ? ' --patch' : '',
   values.plant === undefined ? '' : ` --plant ${values.plant}`,
   values['only-outcomes'] ? ' --only-outcomes' : '',
 ].join('');

@@ -10,6 +10,7 @@ import { JOB_BUGS } from './leader/jobs/planted.ts';
 import { OUTAGE_BUGS } from './leader/outage-bugs.ts';
 import { LEADER_BUGS } from './leader/planted.ts';
 import { REBALANCING_BUGS } from './leader/rebalancing-bugs.ts';
+import { PATCH_BUGS } from './patch/planted.ts';
 import { type Bug, BUGS, spoil } from './planted.ts';
 import { FIXED_SEEDS } from './seeds.ts';
 import { LIFE_BUGS } from './volumes/life/planted.ts';
@@ -37,6 +38,7 @@ const SIMULATIONS = {
   '--volumes': () => import('./volumes/simulation.ts'),
   '--volume-life': () => import('./volumes/life/simulation.ts'),
   '--failover': () => import('./failover/simulation.ts'),
+  '--patch': () => import('./patch/simulation.ts'),
 };
 type Mode = keyof typeof SIMULATIONS;
 
@@ -107,6 +109,12 @@ for (const [name, bug] of Object.entries(FAILOVER_BUGS)) {
   );
 }
 
+for (const [name, bug] of Object.entries(PATCH_BUGS)) {
+  longTest(`a bug planted in the patch is found: ${bug.what}`, (t) =>
+    find(t, '--patch', name, bug),
+  );
+}
+
 const ALL_BUGS = {
   ...BUGS,
   ...LEADER_BUGS,
@@ -116,6 +124,7 @@ const ALL_BUGS = {
   ...VOLUME_BUGS,
   ...LIFE_BUGS,
   ...FAILOVER_BUGS,
+  ...PATCH_BUGS,
 };
 
 test('every bug can still be planted', async () => {

@@ -10,6 +10,7 @@ export const FIXED_SEEDS = {
   '--spread': 30n,
   '--jobs': 12n,
   '--volume-life': 100n,
+  '--patch': 100n,
 } as const;
 
 /**

@@ -1,6 +1,6 @@
 /** What one manager runs whenever it leads: all of it is real, but for threads, time and who calls. */
 import { NO_AUTHORITIES } from '../../../src/main/cluster/ca/testing/no-authorities.ts';
-import type { ControlContext } from '../../../src/main/orchestration/control/context.ts';
+import type { ControlContext, Members } from '../../../src/main/orchestration/control/context.ts';
 import { controlHandlers } from '../../../src/main/orchestration/control/control.ts';
 import { operatorHandlers } from '../../../src/main/orchestration/control/operator.ts';
 import { runHandlers } from '../../../src/main/orchestration/control/runs.ts';
@@ -88,6 +88,8 @@ export class SimulatedLeader {
   inventory: VolumeInventory | undefined;
   /** What nodes answer to the leader's questions, from the next term on. */
   answers: NodeCalls | undefined;
+  /** A node's raft member. */
+  memberOf: Members['byNode'] = () => undefined;
   /** For writes that no client could make. */
   readonly store: Store;
   readonly #host: Host;
@@ -300,7 +302,10 @@ export class SimulatedLeader {
     return {
       store: this.store,
       env: this.#env,
-      members: { byNode: () => undefined, judgeRemoval: () => ({ allowed: true, missing: '' }) },
+      members: {
+        byNode: (nodeId) => this.memberOf(nodeId),
+        judgeRemoval: () => ({ allowed: true, missing: '' }),
+      },
       keys: { newJoinToken: () => 'token', newUnlockKey: () => Uint8Array.of(1) },
       authorities: NO_AUTHORITIES,
       secretDriverProblem: async () => 'not found',

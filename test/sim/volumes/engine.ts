@@ -6,6 +6,7 @@ import { RpcError } from '../../../src/shared/rpc/errors.ts';
 import { StoreError } from '../../../src/main/cluster/store/transaction.ts';
 import { withEngineOutage } from '../../../src/shared/model/nodes/engine-outage.ts';
 import { FACTS } from '../../../src/shared/model/nodes/facts.ts';
+import { CAUSE_WORDS } from '../../../src/shared/model/tasks/task-cause.ts';
 import { durationMs, timestampOf } from '../../../src/shared/model/time.ts';
 import {
   AssignmentChangeAssignmentAction,
@@ -58,10 +59,18 @@ export class SimulatedEngine {
   isSkein = false;
   /** Further plugins in its description. */
   plugins: { type: string; name: string }[] = [];
+  /** Further engine labels in its description. */
+  labels: Record<string, string> = {};
+  /** What it offers for reservations, if anything. */
+  memoryBytes: number | undefined;
   /** If set, the error with which it rejects every task. */
   rejection = '';
+  /** The same for one task. */
+  rejectionOf: (task: Task) => string = () => this.rejection;
   /** How long a container takes to stop. */
   stopMs = 3000;
+  /** The same for one task. */
+  stopMsOf: (task: Task) => number = () => this.stopMs;
   /** Whether a task's container runs without ever becoming ready. */
   staysStarting: (task: Task) => boolean = () => false;
   /** How far the host's clock is off. */
@@ -74,6 +83,7 @@ export class SimulatedEngine {
   #created = 0;
   #hasDiskFailed = false;
   #hangUp: () => void = () => undefined;
+  #announceShutdown: () => void = () => undefined;
   #report: (container: Container) => void = () => undefined;
 
   constructor(id: string, around: EngineContext) {
@@ -122,6 +132,17 @@ export class SimulatedEngine {
     this.#set(container, TaskState.FAILED, err);
   }
 
+  /** The host shuts down in order, and says so. It reports its ended tasks when it is no longer cut off. */
+  shutDown(): void {
+    this.#announceShutdown();
+    this.isCutOff = true;
+    this.#hangUp();
+    for (const container of this.containers.values()) {
+      if (container.status.state <= TaskState.RUNNING)
+        this.crash(container, CAUSE_WORDS.hostRestart);
+    }
+  }
+
   /** Deletes a volume and the containers that have not started, as `docker system prune` does. */
   prune(name: string): boolean {
     const users = [...this.containers.values()].filter(({ task }) =>
@@ -136,13 +157,14 @@ export class SimulatedEngine {
 
   async #session(): Promise<void> {
     const { world, leader } = this.#around;
-    const { calls } = leader();
+    const { calls, nodeCalls } = leader();
     const plugins = this.isSkein ? [{ type: FACTS.runtime, name: 'docker' }] : [];
     const sound = NodeDescription.create({
       hostname: this.id,
+      resources: this.memoryBytes === undefined ? undefined : { memoryBytes: this.memoryBytes },
       engine: {
         engineVersion: '28',
-        labels: { [RUN_LABEL]: 'true' },
+        labels: { [RUN_LABEL]: 'true', ...this.labels },
         plugins: [...plugins, ...this.plugins],
       },
     });
@@ -154,6 +176,10 @@ export class SimulatedEngine {
     const assignments = calls.open(this.id, 'Assignments', { sessionId });
     const broken = Promise.withResolvers<void>();
     this.#hangUp = broken.resolve;
+    this.#announceShutdown = () =>
+      void nodeCalls
+        .ask(this.id, 'AnnounceStop', { sessionId, hostShutdown: true })
+        .catch(broken.reject);
     let isOver = false;
     const isConnected = (): boolean =>
       !isOver && !this.isCutOff && hasDiskFailed === this.hasDiskFailed;
@@ -181,7 +207,7 @@ export class SimulatedEngine {
       await Promise.race([broken.promise, session.ended, follow(), beat()]);
     } finally {
       isOver = true;
-      this.#report = () => undefined;
+      this.#report = this.#announceShutdown = () => undefined;
       void session.cancel();
       void assignments.cancel();
     }
@@ -218,7 +244,7 @@ export class SimulatedEngine {
     if (step === undefined) return;
     const { world } = this.#around;
     container.isBusy = true;
-    world.after(container.isRunning ? this.stopMs : world.upTo(STEP_MS), () => {
+    world.after(container.isRunning ? this.stopMsOf(container.task) : world.upTo(STEP_MS), () => {
       container.isBusy = false;
       this.#nextStep(container)?.();
       this.#advance(container);
@@ -248,7 +274,8 @@ export class SimulatedEngine {
   }
 
   #prepare(container: Container): void {
-    if (this.rejection !== '') return this.#set(container, TaskState.REJECTED, this.rejection);
+    const rejection = this.rejectionOf(container.task);
+    if (rejection !== '') return this.#set(container, TaskState.REJECTED, rejection);
     const { runtime } = container.task.spec;
     if (runtime?.case === 'container' && runtime.value.image === 'missing') {
       return this.#set(container, TaskState.REJECTED, 'No such image: missing');
@@ -272,7 +299,7 @@ export class SimulatedEngine {
   #set(container: Container, state: TaskState, err = ''): void {
     const { world } = this.#around;
     const { task, status } = container;
-    world.note(`${this.id}: ${task.id} is ${state} ${err}`);
+    world.note(`${this.id}: ${task.id} of ${task.serviceAnnotations.name} is ${state} ${err}`);
     const runtimeStatus =
       state === TaskState.RUNNING
         ? ({ case: 'container', value: { containerId: task.id } } as const)

@@ -75,6 +75,8 @@ export class JobRunner {
   isOld = false;
   /** How long a job takes. */
   jobTicks = 6;
+  /** The same for a job that receives data. */
+  receiveTicksOf: (job: VolumeJob) => number = () => this.jobTicks;
   /** The error with which a job fails here, if it does. */
   failure: (job: VolumeJob) => string | undefined = () => undefined;
   /** The images that its jobs have pulled. */
@@ -384,7 +386,7 @@ export class JobRunner {
     }
     if (running.payload === undefined) end(running, { capturedAt: timestampOf(this.engine.nowMs) });
     const payload = (running.payload ??= offer);
-    const isDone = (running.ticks += 1) >= this.jobTicks;
+    const isDone = (running.ticks += 1) >= this.receiveTicksOf(job);
     if (isDone)
       end(running, {
         state: DONE,

@@ -10,6 +10,7 @@ import { hostDate } from '../../../src/shared/model/host-time.ts';
 import { VolumeSettings, VolumeStorage } from '../../../src/shared/wire/gen/volume_records.ts';
 import { FailOverVolumeRequest } from '../../../src/shared/wire/gen/volumes.ts';
 import { alone } from '../leader/alone.ts';
+import type { Listen } from '../trace.ts';
 import { EPOCH_MS, World } from '../world.ts';
 import { type Options, VolumeCluster } from './cluster.ts';
 import { type Container, mountsOf, type SimulatedEngine } from './engine.ts';
@@ -25,8 +26,8 @@ export class MovingCluster extends VolumeCluster {
   /** By volume: the data that a user has accepted in place of the last write. */
   readonly #accepted = new Map<string, (data: string) => boolean>();
 
-  constructor(seed: bigint, nodes: number) {
-    const world = new World(seed, undefined, EPOCH_MS);
+  constructor(seed: bigint, nodes: number, listen?: Listen) {
+    const world = new World(seed, listen, EPOCH_MS);
     super(world, alone(world), nodes);
     this.env = world.env(this.stage.nowMs);
     for (const engine of this.engines)
@@ -37,12 +38,16 @@ export class MovingCluster extends VolumeCluster {
   /** A cluster in which `db` runs. */
   static async withDb(options?: Options, seed = 1n, nodes = 3): Promise<MovingCluster> {
     const cluster = new MovingCluster(seed, nodes);
-    await cluster.open();
-    for (const runner of cluster.runners.values()) runner.start();
-    cluster.#writeData();
+    await cluster.launch();
     await cluster.deploy('db', options);
     await cluster.pass(10);
     return cluster;
+  }
+
+  async launch(): Promise<void> {
+    await this.open();
+    for (const runner of this.runners.values()) runner.start();
+    this.#writeData();
   }
 
   pass(seconds: number): Promise<void> {

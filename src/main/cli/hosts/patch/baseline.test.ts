@@ -1,15 +1,44 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { clusterStatus } from '../../../../shared/client/nodes/cluster-status.ts';
 import { DnsHost } from '../../../../shared/wire/gen/dns.ts';
-import { EndpointCondition, type ServiceCondition } from '../../../../shared/wire/gen/problems.ts';
+import { Node, Service, Task } from '../../../../shared/wire/gen/objects.ts';
+import { StatusResponse } from '../../../../shared/wire/gen/operations.ts';
+import { EndpointCondition, ServiceCondition } from '../../../../shared/wire/gen/problems.ts';
 import { NodeSpecAvailability } from '../../../../shared/wire/gen/specs.ts';
+import { NodeStatusState, TaskState } from '../../../../shared/wire/gen/types.ts';
 import { baselineOf, drainObstacle, whyWorse } from './baseline.ts';
 import { progressIn, progressText } from './progress.ts';
 import type { State } from './state.ts';
-import { World } from './testing/world.ts';
 
-const DUE = { isDue: true };
-const newWorld = (): World => new World({ servers: [DUE, DUE, DUE], volumes: [{ home: 0 }] });
+const { RUNNING, PENDING, FAILED, SHUTDOWN } = TaskState;
+const SERVICES = ['db', 'web'];
+
+const taskOf = (serviceId: string, nodeId: string, state: TaskState, err = ''): Task =>
+  Task.create({
+    serviceId,
+    nodeId,
+    slot: 1,
+    desiredState: state === FAILED ? SHUTDOWN : RUNNING,
+    status: { state, err },
+  });
+
+/** Both services run on s0, and each has a stack of its own. */
+const SERVING: State = {
+  nodes: ['s0', 's1'].map((id) =>
+    Node.create({ id, description: { hostname: id }, status: { state: NodeStatusState.READY } }),
+  ),
+  managers: clusterStatus(StatusResponse.create({ manager: {} })),
+  ports: [],
+  isUsed: () => true,
+  services: SERVICES.map((id) => Service.create({ id })),
+  conditions: SERVICES.map((name) =>
+    ServiceCondition.create({ serviceId: name, name, stack: name, ready: 1, wanted: 1 }),
+  ),
+  tasks: SERVICES.map((name) => taskOf(name, 's0', RUNNING)),
+  volumes: [],
+  dnsHosts: [],
+};
 
 const withConditions = (state: State, change: Partial<ServiceCondition>): State => ({
   ...state,
@@ -22,7 +51,7 @@ const recordsOf = (...addresses: readonly string[]) => [
 
 test('[PAT5] ports, routes and DNS records must return, but not what was stopped or scaled down since', () => {
   const ports = [{ nodeId: 's1', port: 443, kind: 'routes' } as const];
-  const state = { ...newWorld().state(), ports, dnsHosts: recordsOf('a', 'b') };
+  const state = { ...SERVING, ports, dnsHosts: recordsOf('a', 'b') };
   const progress = { restore: NodeSpecAvailability.PAUSE, baseline: baselineOf(state) };
   assert.deepEqual(progressIn(progressText('s0', progress), 's0'), progress);
   const why = (now: State, ...skipped: string[]): string =>
@@ -40,19 +69,20 @@ test('[PAT5] ports, routes and DNS records must return, but not what was stopped
 });
 
 test('[PAT6] a drain waits only briefly for a replacement whose stack has a task waiting for the server', () => {
-  const world = newWorld();
-  const baseline = baselineOf(world.state());
+  const baseline = baselineOf(SERVING);
   const obstacle = (state: State, isPatient: boolean) =>
     drainObstacle(
       { node: state.nodes[0] ?? assert.fail(), baseline, failedBefore: new Set(), isPatient },
       state,
     );
-  assert.match(obstacle(world.state(), true)?.why ?? '', /has not stopped/);
-  world.fault = 'start';
-  world.server('s0').availability = NodeSpecAvailability.DRAIN;
-  world.advance(10_000);
-  assert.equal(obstacle(world.state(), false)?.isFinal, true);
-  const oneStack = withConditions(world.state(), { stack: 'shop' });
+  assert.match(obstacle(SERVING, true)?.why ?? '', /has not stopped/);
+  const tasks = [
+    taskOf('db', '', PENDING, 'no suitable node'),
+    ...Array.from({ length: 3 }, () => taskOf('web', 's1', FAILED)),
+  ];
+  const drained = { ...withConditions(SERVING, { ready: 0 }), tasks };
+  assert.equal(obstacle(drained, false)?.isFinal, true);
+  const oneStack = withConditions(drained, { stack: 'shop' });
   assert.equal(obstacle(oneStack, true)?.isFinal, false);
   assert.equal(obstacle(oneStack, false), undefined);
 });

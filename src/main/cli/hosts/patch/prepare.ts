@@ -91,8 +91,8 @@ export type Planned = {
 /** Changes nothing. @throws CommandError if the plan has an obstacle */
 export async function makePlan(
   cluster: Cluster,
-  { byNode }: Hosts,
-  { leavesVolumes }: PrepareOptions,
+  { byNode }: { readonly byNode: ReadonlyMap<string, Pick<PatchHost, 'inspect'>> },
+  { leavesVolumes }: Pick<PrepareOptions, 'leavesVolumes'>,
 ): Promise<Planned> {
   const [state, { clusters }] = await Promise.all([
     readState(cluster),

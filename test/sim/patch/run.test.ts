@@ -1,0 +1,149 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { CommandError, ExitCode } from '../../../src/main/cli/command-error.ts';
+import { NodeSpecAvailability } from '../../../src/shared/wire/gen/specs.ts';
+import { longTest, RUNS_LONG } from '../../support/long.ts';
+import { patch } from './command.ts';
+import { Invariants } from './invariants.ts';
+import { database, DUE, type Layout } from './layout.ts';
+import type { Caller } from './machine.ts';
+import { Site } from './site.ts';
+import { Attempt, type Trouble } from './trouble.ts';
+
+const { DRAIN } = NodeSpecAvailability;
+const { FAILED, TIMEOUT } = ExitCode;
+
+/** The database is on the leader, as in the production guide. */
+const USUAL: Layout = {
+  servers: [DUE, DUE, DUE],
+  stacks: {
+    a: database('n1', 'n2'),
+    b: database('n1'),
+    c: { services: { web: {} }, home: 'n2' },
+  },
+};
+
+const drainedIn = (site: Site): readonly string[] =>
+  site.servers.filter((server) => site.availabilityOf(server) === DRAIN).map(({ id }) => id);
+
+test('[PAT5][PAT10] a run patches every server, swaps a volume with its standby, and says what was down; a second one does nothing', async () => {
+  using site = await new Site(USUAL).open();
+  const invariants = new Invariants(site);
+  const calls: string[] = [];
+  const call: Caller = async (name, work) => {
+    if (/^(?:begin|download|Move$|Drain$)/.test(name)) calls.push(name);
+    return work();
+  };
+  const lines = await patch(site, {
+    call,
+    onPlan: invariants.onPlan,
+    onReport: invariants.onReport,
+  });
+  invariants.checkPatched();
+  const rest = ['Drain', 'beginInstall', 'beginReboot'];
+  assert.deepEqual(calls, ['download', ...rest, 'download', ...rest, 'download', 'Move', ...rest]);
+  assert.deepEqual([site.homeOf('a_data'), site.homeOf('b_data')], ['n2', 'n1']);
+  const standbys = site.cluster.record('a_data').standbys.map(({ place }) => place?.nodeId);
+  assert.deepEqual(standbys, ['n1']);
+  assert.match(
+    lines.join('\n'),
+    /^b_db was down for \d\ds\.\n(?:(?:a_db|c_web) was down for \ds\.\n?){2}$/,
+  );
+  calls.length = 0;
+  assert.deepEqual([await patch(site, { call }), calls], [[], []]);
+});
+
+test('[PAT8] the services that start first are spread again after the last server', async () => {
+  const services = { web: { replicas: 2, startsFirst: true }, worker: { replicas: 2 } };
+  using site = await new Site({ servers: [DUE, DUE], stacks: { a: { services } } }).open();
+  await patch(site);
+  await site.cluster.pass(10);
+  assert.deepEqual(site.cluster.where('a_web'), ['n1', 'n2']);
+  assert.deepEqual(site.cluster.where('a_worker'), ['n2', 'n2']);
+});
+
+test('[PAT16] a refused reboot is repeated, and the services of a single server count as down only while it reboots', async () => {
+  using site = await new Site({ servers: [DUE], stacks: { a: database('n1') } }).open();
+  let refusals = 0;
+  site.server('n1').machine.fails = (fault) => fault === 'reboot' && (refusals += 1) <= 25;
+  site.server('n1').machine.onJob = () => assert.deepEqual(drainedIn(site), []);
+  assert.match((await patch(site)).join(), /^a_db was down for [34]\ds\.$/);
+  assert.equal(refusals, 26);
+});
+
+const FAILURES: readonly (readonly [
+  Trouble['fault'],
+  RegExp,
+  ExitCode,
+  drained: readonly string[],
+])[] = [
+  [
+    'install',
+    /^cannot install the packages on n2.*\n {2}E: broken\nn2 is no longer drained/,
+    FAILED,
+    [],
+  ],
+  ['boot', /^n2 has not returned after 2m: .*\nn2 stays drained/, TIMEOUT, ['n2']],
+  [
+    'engine',
+    /^cannot start a test container on n2 after its patch: OCI .*\nn2 stays drained/,
+    FAILED,
+    ['n2'],
+  ],
+  ['move', /^cannot move volume a_data to n2: .*the disk is full.*--leave-volumes/, FAILED, []],
+  [
+    'start',
+    /^cannot drain n2: service c_web has 0 of 1 tasks ready.*\nn2 is no longer drained/,
+    FAILED,
+    [],
+  ],
+];
+
+for (const [fault, message, exitCode, drained] of RUNS_LONG ? FAILURES : FAILURES.slice(0, 2)) {
+  test(`[PAT6][PAT9][PAT11][PAT12] a failed ${fault} stops the run, which continues after the repair`, async () => {
+    using site = await new Site(USUAL).open();
+    const invariants = new Invariants(site);
+    const attempt = new Attempt(site, invariants, { fault });
+    await attempt.run();
+    assert.ok(attempt.error instanceof CommandError);
+    assert.match(attempt.error.message, message);
+    assert.deepEqual([attempt.error.exitCode, drainedIn(site)], [exitCode, drained]);
+    attempt.repair();
+    await site.cluster.pass(15);
+    assert.equal(await new Attempt(site, invariants).run(), 'patched');
+    invariants.checkPatched();
+  });
+}
+
+test('[PAT9][PAT12] a run that another has taken over changes nothing more', async () => {
+  using site = await new Site(USUAL).open();
+  const call: Caller = async (name, work) => {
+    if (name === 'whyNotBooted') for (const { machine } of site.servers) machine.owner = 'other';
+    return work();
+  };
+  await assert.rejects(patch(site, { call }), /another run has taken over\n(?!n2 )/);
+  assert.deepEqual(drainedIn(site), ['n2']);
+  assert.deepEqual(
+    site.servers.map(({ machine }) => machine.reboots),
+    [0, 1, 0],
+  );
+});
+
+for (const interruption of ['killed', 'lost'] as const) {
+  longTest(
+    `[PAT7] the repeated command finishes if the client is ${interruption} before or after any change`,
+    async () => {
+      for (let point = 1; ; point += 1) {
+        using site = await new Site(USUAL).open();
+        const invariants = new Invariants(site);
+        const attempt = new Attempt(site, invariants, { interruption, point });
+        if ((await attempt.run()) !== 'patched') {
+          await site.untilUp();
+          assert.equal(await new Attempt(site, invariants).run(), 'patched', `at point ${point}`);
+        }
+        invariants.checkPatched();
+        if (attempt.struck.size === 0) return assert.ok(point > 50, 'too few points were tried');
+      }
+    },
+  );
+}
