@@ -14,10 +14,9 @@ const failures = new Map<string, { readonly exit: Exit; readonly untilMs: number
 
 /** @param exit of an ssh that has not run its command */
 export function noteFailedLogin(address: SshAddress, exit: Exit): void {
-  if (exit.code !== SSH_FAILED) return;
   // A host that drops packets has counted nothing, and SSH9 tries it again at once.
-  const pauseMs = exit.stderr.includes('timed out') ? 0 : PAUSE_MS;
-  failures.set(addressText(address), { exit, untilMs: performance.now() + pauseMs });
+  if (exit.code !== SSH_FAILED || exit.stderr.includes('timed out')) return;
+  failures.set(addressText(address), { exit, untilMs: performance.now() + PAUSE_MS });
 }
 
 export const hasFailedLogin = (address: SshAddress): boolean => failures.has(addressText(address));

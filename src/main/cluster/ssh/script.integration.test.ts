@@ -60,7 +60,8 @@ for (const [config, seconds] of [
   });
 }
 
-test('[SSH9] a silent host has its full time only after the others', async (t) => {
+test('[SSH9][SSH10] a silent host has its full time only after the others, and a refusing one is left alone', async (t) => {
+  t.mock.method(performance, 'now', () => 0);
   const { directory } = localSsh(t, {
     ssh: `cd "$(dirname "$0")"; case $* in
   -G*jump*) echo proxyjump gate; exit ;;
@@ -82,7 +83,8 @@ case $* in *refusing*) echo 'Connection refused' ;; *) echo 'Connection timed ou
     await attempts('dead', 'refusing', 'jump', 'patient', 'last'),
     'dead 2, refusing 2, jump 10, patient 30, last 10, dead 10',
   );
-  assert.equal(await attempts('dead', 'refusing'), 'refusing 2, dead 10');
+  assert.equal(await attempts('dead', 'refusingtoo'), 'refusingtoo 2, dead 10');
+  assert.equal(await attempts('dead', 'refusing'), 'dead 10');
 });
 
 test('[SSH4] an account that only prints advice is quoted', async (t) => {
