@@ -49,6 +49,8 @@ const setState = (nodeId: string, state: NodeStatusState) =>
     tx.nodes.update({ ...node, status: { ...node.status, state } });
   });
 
+const availability = () => socket.store.view((view) => view.nodes.get('node1')?.spec.availability);
+
 const file = (volume: string, deploy = '{}'): FakeTerminal =>
   new FakeTerminal({
     input: `services: { db: { image: postgres, command: [x], volumes: ["data:/data"], deploy: ${deploy} } }\nvolumes: { data: ${volume} }`,
@@ -279,8 +281,6 @@ describe('volume commands', () => {
   test('[DRN4] a script needs --yes for a drain that takes a service down', async () => {
     await run('service:create', ['-d', '--name', 'web', 'nginx']);
     await startTask('web', 'node1');
-    const availability = () =>
-      socket.store.view((view) => view.nodes.get('node1')?.spec.availability);
     await fails('node:drain', ['-d', 'm1'], /takes down web until node m1 is active.*Add --yes/);
     assert.equal(availability(), NodeSpecAvailability.ACTIVE);
     const { stderr } = await run('node:drain', ['-d', '--yes', 'm1']);

@@ -38,6 +38,8 @@ type Extra = Options & {
   readonly endpoint?: Init<ServiceSpec>['endpoint'];
 };
 
+const requestOf = (request: Request) => GetDrainEffectsRequest.create({ nodeId: 'n1', ...request });
+
 /** Services start on n1, which is the node to drain. */
 async function open(services: Readonly<Record<string, Extra>>, seed = 1n) {
   const cluster = await MovingCluster.withDb({ replicas: 0, volume: 'unused' }, seed);
@@ -49,7 +51,8 @@ async function open(services: Readonly<Record<string, Extra>>, seed = 1n) {
   await cluster.write((tx) => {
     const spec = { annotations: { name: 'host' }, driverConfig: { name: 'host' } };
     tx.networks.create(Network.create({ id: 'host', spec }));
-    for (const node of [...tx.nodes.all()]) {
+    for (const id of ['n1', 'n2', 'n3']) {
+      const node = tx.nodes.get(id) ?? assert.fail();
       const { engine } = node.description ?? {};
       const plugins = [...(engine?.plugins ?? []), { type: 'Network', name: 'host' }];
       const description = NodeDescription.create({
@@ -68,8 +71,6 @@ async function open(services: Readonly<Record<string, Extra>>, seed = 1n) {
   await cluster.pass(20);
   await setOthers(ACTIVE);
   await cluster.pass(5);
-  const requestOf = (request: Request) =>
-    GetDrainEffectsRequest.create({ nodeId: 'n1', ...request });
   return {
     cluster,
     setOthers,

@@ -164,6 +164,13 @@ function obstaclesOf(step: Step, steps: readonly Step[], situation: Situation): 
   ].filter((cause) => cause !== undefined);
 }
 
+function rank({ step, missedMoves }: Candidate): number {
+  if (isUnfinished(step)) return isOut(step) ? -2 : -1;
+  const { services, moves } = step.effects;
+  const hasData = moves.length > 0 || services.some(({ volumeIds }) => volumeIds.length > 0);
+  return hasData ? 1 + missedMoves : 0;
+}
+
 /** @param servers all that are not skipped */
 export function planPatch(state: State, servers: readonly Server[], options: PlanOptions): Plan {
   const { due = [], current = [] } = Object.groupBy(servers, (server) =>
@@ -173,12 +180,6 @@ export function planPatch(state: State, servers: readonly Server[], options: Pla
   const active = state.nodes.filter((node) => isAvailable(node) || returning.includes(node.id));
   const done = new Set(current.map(({ node }) => node.id));
   const situation = { ...options, state, active, done };
-  const rank = ({ step, missedMoves }: Candidate): number => {
-    if (isUnfinished(step)) return isOut(step) ? -2 : -1;
-    const { services, moves } = step.effects;
-    const hasData = moves.length > 0 || services.some(({ volumeIds }) => volumeIds.length > 0);
-    return hasData ? 1 + missedMoves : 0;
-  };
   const ordered = inRestartOrder(due, state.managers);
   const steps: Step[] = [];
   for (;;) {

@@ -50,7 +50,7 @@ export class Placer {
 
   #place(row: TaskRow): Wait | undefined {
     const { tx, inventory, paths } = this.#run;
-    const { problem, homes, lead } = taskPinOf(tx, row, inventory, undefined, paths);
+    const { problem, homes, lead } = taskPinOf(tx, row, inventory, { paths });
     if (problem !== '') return { cause: problem, isTied: true };
     const task = this.#services.getOrInsertComputed(row.serviceId, () => this.#read(row));
     const { profile, spread } = task;

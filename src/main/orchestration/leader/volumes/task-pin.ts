@@ -69,8 +69,7 @@ export function taskPinOf(
   view: View,
   row: TaskRow,
   inventory?: VolumeInventory,
-  canTake?: CanTake,
-  paths: KnownPaths | undefined = inventory?.paths,
+  { canTake, paths = inventory?.paths }: Partial<Pick<Subject, 'canTake' | 'paths'>> = {},
 ): Pin {
   const subject = { view, row, inventory, canTake, paths };
   let pin = NO_PIN;

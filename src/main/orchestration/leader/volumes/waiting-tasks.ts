@@ -11,7 +11,7 @@ import { volumeNameOf } from '../../../../shared/model/data/volume-names.ts';
 import { localVolumesOf } from '../../../../shared/model/data/volumes.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
 import type { Change, Store, TaskChange, Transaction } from '../../../cluster/store/transaction.ts';
-import type { TaskRow } from '../../../cluster/store/view.ts';
+import type { TaskRow, View } from '../../../cluster/store/view.ts';
 import { claimantOf } from '../../../workloads/volumes/bindings.ts';
 import { keptVersionsOf } from '../../../../shared/model/data/mount-labels.ts';
 import {
@@ -68,7 +68,7 @@ export class WaitingTasks {
     const followsTasks = this.#followsTasks(row) || files.some(({ isState }) => isState);
     const claimant = claimantOf(row);
     const names = mounts.flatMap(({ source }) => [source, volumeNameOf(source, claimant).name]);
-    const pin = this.#store.view((view) => taskPinOf(view, row, this.#inventory, this.#canTake));
+    const pin = this.#store.view((view) => this.#pinOf(view, row));
     this.#tasks.set(row.id, { serviceId: row.serviceId, names, hasBinds, followsTasks, pin });
     return pin;
   }
@@ -88,10 +88,14 @@ export class WaitingTasks {
   claim(tx: Transaction, row: TaskRow, node: Node, newId: () => string): boolean {
     const { hasBinds = false, followsTasks = false } = this.#tasks.get(row.id) ?? {};
     if (!hasBinds && !followsTasks) return true;
-    const pin = taskPinOf(tx, row, this.#inventory, this.#canTake);
+    const pin = this.#pinOf(tx, row);
     if (pin.homes?.includes(node.id) === false) return false;
     if (!hasBinds) return true;
     return claimSources(tx, this.#inventory.paths, { row, node, pin: taskPinOf(tx, row) }, newId);
+  }
+
+  #pinOf(view: View, row: TaskRow): Pin {
+    return taskPinOf(view, row, this.#inventory, { canTake: this.#canTake });
   }
 
   /** A task may be older than its service's group. */
@@ -172,7 +176,7 @@ export class WaitingTasks {
           (mountsRecordOf(view, waiting.serviceId)?.writtenTargets.length ?? 0) > 0 ||
           waiting.names.some((name) => names.has(name));
         const row = isConcerned ? view.tasks.get(id) : undefined;
-        const pin = row && taskPinOf(view, row, this.#inventory, this.#canTake);
+        const pin = row && this.#pinOf(view, row);
         if (row === undefined || pin === undefined || deepEqual(pin, waiting.pin)) continue;
         waiting.pin = pin;
         changed(row);
