@@ -15,6 +15,8 @@ const context = {
   environment: {},
   readFile: (): Uint8Array => Buffer.from('DB_PASSWORD=1\n'),
   stored: 'ignored',
+  // As for `skein deploy`, which has chosen a stack of `x-skein.stacks` before it reads the services.
+  listed: { foreignEnvFiles: [] },
 } as const;
 
 /** The YAML blocks of a page that define services with images. Other blocks are fragments. */

@@ -8,10 +8,9 @@
  */
 import { emitKeypressEvents, type Key } from 'node:readline';
 import { CommandError } from '../command-error.ts';
-import { harmless } from './terminal-text.ts';
+import { markPastes, processTerminal } from './terminal.ts';
 
 const QUIET_MS = 500;
-const [MARK_PASTES, STOP_MARKING] = ['\u001B[?2004h', '\u001B[?2004l'];
 const [CTRL_C, CTRL_D, CTRL_U] = ['\u0003', '\u0004', '\u0015'];
 
 /** What has been typed and pasted. */
@@ -80,8 +79,8 @@ class Input {
  * @throws CommandError if the user cancels, or the value may differ from the intended one
  */
 export async function askHidden(question: string, maxLength: number): Promise<string> {
-  const { stdin, stderr } = process;
-  const canMark = stderr.isTTY && process.env['TERM'] !== 'dumb';
+  const { stdin } = process;
+  const { err, live } = processTerminal();
   const input = new Input(maxLength);
   const { promise, resolve } = Promise.withResolvers<void>();
   const quiet = setTimeout(() => input.isComplete && resolve(), QUIET_MS);
@@ -89,7 +88,7 @@ export async function askHidden(question: string, maxLength: number): Promise<st
     const hadLines = input.hasUnmarkedLines;
     input.add(key);
     if (input.hasUnmarkedLines && !hadLines)
-      stderr.write('\nThe value has several lines. Press Ctrl-D at its end.');
+      err('\nThe value has several lines. Press Ctrl-D at its end.');
     quiet.refresh();
   };
   const onEnd = (): void => {
@@ -98,11 +97,13 @@ export async function askHidden(question: string, maxLength: number): Promise<st
   };
   emitKeypressEvents(stdin);
   stdin.setRawMode(true).on('keypress', onKey).on('end', onEnd).resume();
-  stderr.write(`${canMark ? MARK_PASTES : ''}${harmless(question)}`);
+  if (live) markPastes(true);
+  err(question);
   await promise;
   clearTimeout(quiet);
   stdin.off('keypress', onKey).off('end', onEnd).setRawMode(false).pause();
-  stderr.write(`${canMark ? STOP_MARKING : ''}\n`);
+  if (live) markPastes(false);
+  err('\n');
   if (input.problem === undefined) return input.text;
   throw new CommandError(`cannot read the value: ${input.problem}; nothing was changed`);
 }

@@ -54,6 +54,10 @@ export function writeData(data: Uint8Array, to: 'out' | 'err' = 'out'): Promise<
   });
 }
 
+/** Switches the terminal's "bracketed paste" on or off. */
+export const markPastes = (isOn: boolean): void =>
+  void process.stderr.write(isOn ? '\u001B[?2004h' : '\u001B[?2004l');
+
 /** Moves the cursor up by so many lines, and clears the screen from there. */
 export const erase = (lines: number): string => (lines === 0 ? '' : `\u001B[${lines}A\u001B[0J`);
 
