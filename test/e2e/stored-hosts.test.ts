@@ -206,13 +206,11 @@ for (const name of RUNS_LONG ? oldestFirst : oldestFirst.slice(-1)) {
       );
       assert.match(await host.sh('skein env ls --stack stored'), /PLAIN .* ago +\S+@/);
     }
-    if (format >= 30) {
+    if (format >= 29) {
       const file =
         '{ x-skein: { variables: cluster }, services: { web: { image: app, env_file: .env } } }';
       const config = await host.sh(`echo '${file}' | skein stack config --stack linked -c -`);
       assert.ok(config.replaceAll('$$', '$').includes('db://pa$$w$URL@linked'), config);
-    }
-    if (format >= 29) {
       await host.sh(`
         skein exec sent_web -- test -e /public/page -a ! -e /public/key -a ! -e /settings/key
         test $(skein service ps -q tried_import | wc -l) = 1`);
