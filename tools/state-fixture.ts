@@ -49,6 +49,7 @@ import {
   writeProject,
 } from './state-fixture/data.ts';
 import { assertHasExpected, assertHasSavedTables, expectStored } from './state-fixture/expected.ts';
+import { addKeptAddress, drainForPatch } from './state-fixture/patch.ts';
 import {
   addKeptUpgrade,
   addOneTimeServices,
@@ -465,6 +466,7 @@ async function writeHost(undo: Undo, entry: string): Promise<Written> {
   ];
   const b = await StoredHost.start(undo, network, 'b', { flags: ['worker', ...joins], entry });
   await a.until(`skein node ls | grep ' b .*ready'`);
+  await addKeptAddress(a);
   const c = await StoredHost.start(undo, network, 'c', { flags: ['worker', ...joins], entry });
   const lostVolume = await addDataToLose(a);
   await turnOnFailover(a, c);
@@ -496,7 +498,7 @@ async function writeHost(undo: Undo, entry: string): Promise<Written> {
   await addUpdates(a);
   await addOpenChecks(a);
   await addUndoRight(a);
-  await a.sh('skein node drain --detach --leave-volumes b');
+  await drainForPatch(a, 'b');
   await a.until(`skein dns ls | grep '192.0.2.1.*ok'`);
   await a.sh(
     `curl -sS --noproxy '*' -H 'Host: shop.localhost' http://${a.namespace.address}/logged`,

@@ -180,6 +180,8 @@ const EXPECTED = {
     volumeRecords
       .among(resources)
       .some(({ standbys }) => standbys.some(({ staysDuringDrain }) => staysDuringDrain)),
+  'a kept address': ({ resources }) =>
+    serviceMountsRecords.among(resources).some(({ keptAddresses }) => keptAddresses.length > 0),
   'a hold of heartbeats': (stored) =>
     internalSecrets(stored, 'backup-hold', BackupHold).some(
       ({ stopsHeartbeats }) => stopsHeartbeats,
