@@ -96,8 +96,10 @@ test('[ENV25] programs of 0.7 never deploy or serve an unexpanded reference', as
   await start('new', 'a');
   const token = (await skein('new', 'cluster token -q manager')).trim();
   await start('old', 'b', `--join-addr=${addresses.a}`, `--join-token=${token}`);
-  await skein('old', 'env import --yes host.env', 'b');
-  await skein('old', DEPLOY, 'b');
+  // A follower answers reads from its own store.
+  await assert.rejects(skein('old', DEPLOY, 'b'), /invalid tag 0/);
+  await skein('old', 'env import --yes host.env');
+  await skein('old', DEPLOY);
   assert.deepEqual(await deployed(), withHost('two'));
   // The leader refuses too, for a client that checks nothing.
   using cluster = connect(socketOf('a'));
