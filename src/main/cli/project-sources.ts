@@ -3,7 +3,6 @@ import { delimiter, resolve } from 'node:path';
 import { skeinCommand } from '../../shared/client/diagnosis/diagnosis.ts';
 import { type ProjectSummary, readSummary } from '../../shared/stack/compose/compose-file.ts';
 import type { Source } from '../../shared/stack/compose/project/project.ts';
-import { PROJECT_NAME } from '../../shared/stack/compose/project/project-name.ts';
 import { readStacks } from '../../shared/stack/compose/project/stacks-key.ts';
 import { type FileContext, Outside } from '../../shared/stack/outside.ts';
 import { ConfigError } from '../../shared/stack/problems.ts';
@@ -11,10 +10,10 @@ import { FILE_BYTES_MAX } from '../../shared/stack/source/limits.ts';
 import { CommandError, ExitCode, reading } from './command-error.ts';
 import { machine } from './machine.ts';
 import {
+  defaultListsFor,
   findComposeFiles,
   mentionsStacks,
   plainFiles,
-  projectContext,
   type ProjectFiles,
   type ProjectFlags,
   StackList,
@@ -65,12 +64,21 @@ export async function stackSources(
 /** Undefined if the first file has no `x-skein.stacks`. @throws CommandError */
 export function stackListIn(first: Source, flags: ProjectFlags): StackList | undefined {
   if (!mentionsStacks(first.bytes)) return undefined;
-  return whole(first.path, () => {
-    const entries = readStacks(first);
-    if (entries === undefined) return undefined;
-    const { valueOf } = new Outside(first.path, { envFiles: [], ...projectContext(flags) }, [], []);
-    return new StackList(entries, flags, valueOf(PROJECT_NAME) || undefined);
-  });
+  const entries = whole(first.path, () => readStacks(first));
+  return entries && new StackList(entries, flags);
+}
+
+/** As the first file, an entry's file would hide the list, and the stack would be the directory's. */
+function refuseEntryFile(first: string, flags: ProjectFlags): void {
+  for (const path of defaultListsFor(flags)) {
+    const stacks =
+      stackListIn(fileSource(path), { 'compose-file': [path] })?.stacksWith(first) ?? [];
+    if (stacks.length === 0) continue;
+    throw new CommandError(
+      `cannot use ${first} as the first Compose file: ${path} lists it for ${stacks.join(', ')}. Name the stack instead of this file`,
+      ExitCode.USAGE,
+    );
+  }
 }
 
 /** Undefined without Compose files or `x-skein.stacks`. @throws CommandError */
@@ -79,7 +87,10 @@ export async function readStackList(
   terminal: Terminal,
 ): Promise<StackList | undefined> {
   const [path] = findComposeFiles(flags) ?? [];
-  return path === undefined ? undefined : stackListIn(await sourceOf(path, terminal), flags);
+  if (path === undefined) return undefined;
+  const list = stackListIn(await sourceOf(path, terminal), flags);
+  if (list === undefined) refuseEntryFile(path, flags);
+  return list;
 }
 
 /** The files of a command that reads the services. @param exitCode if there are none @throws CommandError */

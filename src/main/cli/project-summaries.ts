@@ -2,6 +2,7 @@
 import type { ProjectSummary } from '../../shared/stack/compose/compose-file.ts';
 import { CommandError } from './command-error.ts';
 import {
+  composeFileAbove,
   findComposeFiles,
   mayListStacks,
   plainFiles,
@@ -30,9 +31,12 @@ export class Summaries {
 
   static async open(flags: ProjectFlags, terminal: Terminal, isNeeded = false): Promise<Summaries> {
     const summaries = new Summaries(flags, terminal, isNeeded);
-    if (!mayListStacks(flags)) return summaries;
+    // A list also holds in the project's subdirectories, where a listed name would otherwise reach another cluster.
+    const above = findComposeFiles(flags) === undefined ? composeFileAbove() : undefined;
+    const listing = above === undefined ? flags : { ...flags, 'compose-file': [above] };
+    if (!mayListStacks(listing)) return summaries;
     const { readStackList } = await import('./project-sources.ts');
-    summaries.#list = await summaries.#unlessInvalid(() => readStackList(flags, terminal));
+    summaries.#list = await summaries.#unlessInvalid(() => readStackList(listing, terminal));
     return summaries;
   }
 
@@ -44,15 +48,15 @@ export class Summaries {
   /** @param name matters only with `x-skein.stacks` @throws CommandError if that needs a name */
   async of(name: string | undefined): Promise<ProjectSummary | undefined> {
     const [flags, list] = [this.flags, this.#list];
-    if (list === undefined && this.#isInvalid) return undefined;
-    if (!isExplicit(flags) && findComposeFiles(flags) === undefined) return undefined;
+    const hasFiles = isExplicit(flags) || findComposeFiles(flags) !== undefined;
+    if (list === undefined && (this.#isInvalid || !hasFiles)) return undefined;
     const stack = list?.choose(name);
     if (this.#read.has(stack)) return this.#read.get(stack);
     const { projectSummary } = await import('./project-sources.ts');
-    const summary = await this.#unlessInvalid(() => {
-      const files = list?.summaryFilesOf(list.choose(name)) ?? plainFiles(flags);
-      return projectSummary(files, flags, this.#terminal);
-    });
+    const listed = list?.summaryFilesOf(list.choose(name));
+    const summary = await this.#unlessInvalid(() =>
+      projectSummary(listed ?? plainFiles(flags), flags, this.#terminal),
+    );
     this.#read.set(stack, summary);
     return summary;
   }

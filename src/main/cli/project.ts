@@ -1,6 +1,6 @@
 /** Decides which Compose files and env files a command reads. The code that parses them is loaded later. */
 import { accessSync, constants, existsSync } from 'node:fs';
-import { dirname, isAbsolute, join, resolve } from 'node:path';
+import { dirname, isAbsolute, join, relative, resolve } from 'node:path';
 import { Flags } from '@oclif/core';
 import type { StackEntry } from '../../shared/stack/compose/project/stacks-key.ts';
 import type { FileContext } from '../../shared/stack/outside.ts';
@@ -47,9 +47,12 @@ export type ProjectFlags = {
   readonly isLocal?: boolean;
 };
 
+const defaultFileIn = (directory: string): string | undefined =>
+  COMPOSE_NAMES.map((name) => join(directory, name)).find((path) => existsSync(path));
+
 export function findComposeFiles(flags: ProjectFlags): readonly string[] | undefined {
   if (flags['compose-file'] !== undefined) return flags['compose-file'];
-  const path = COMPOSE_NAMES.find((name) => existsSync(name));
+  const path = defaultFileIn('.');
   return path === undefined ? undefined : [path, ...overridesOf(path)];
 }
 
@@ -88,8 +91,7 @@ export const plainFiles = (flags: ProjectFlags, exitCode?: ExitCode): ProjectFil
 export const mentionsStacks = (bytes: Uint8Array): boolean =>
   /\bstacks["']?\s*:/.test(new TextDecoder().decode(bytes));
 
-export function mayListStacks(flags: ProjectFlags): boolean {
-  const [path] = findComposeFiles(flags) ?? [];
+function mayHaveList(path: string | undefined): path is string {
   if (path === undefined) return false;
   try {
     return path === STANDARD_INPUT || mentionsStacks(machine.readFile(path));
@@ -99,22 +101,41 @@ export function mayListStacks(flags: ProjectFlags): boolean {
   }
 }
 
+/** The default Compose files whose list may have the first `-c` file: here, and beside that file. */
+export function defaultListsFor({ 'compose-file': [first] = [] }: ProjectFlags): readonly string[] {
+  if (first === undefined || first === STANDARD_INPUT) return [];
+  return [...new Set(['.', dirname(first)].map(defaultFileIn))]
+    .filter(mayHaveList)
+    .filter((path) => !isSame(path, first));
+}
+
+export const mayListStacks = (flags: ProjectFlags): boolean =>
+  mayHaveList(findComposeFiles(flags)?.[0]) || defaultListsFor(flags).length > 0;
+
+/** The default Compose file of the nearest directory above this one that has any. */
+export function composeFileAbove(directory = process.cwd()): string | undefined {
+  const parent = dirname(directory);
+  if (parent === directory) return undefined;
+  return defaultFileIn(relative('.', parent)) ?? composeFileAbove(parent);
+}
+
+/** `COMPOSE_PROJECT_NAME` of the shell. That of an env file chooses no listed stack, or a forgotten name would. */
+export const stackOfShell = (): string | undefined =>
+  machine.environment['COMPOSE_PROJECT_NAME'] || undefined;
+
 /**
- * The stacks of `x-skein.stacks` (MNG230 to MNG235). A stack's name already selects its variables, keys and services.
+ * The stacks of `x-skein.stacks` (MNG230 to MNG237). A stack's name already selects its variables, keys and services.
  * Here it selects its files too, so that no forgotten flag can turn staging into production.
  */
 export class StackList {
   readonly #entries: ReadonlyMap<string, StackEntry>;
   readonly #flags: ProjectFlags;
   readonly #first: string;
-  readonly #selected: string | undefined;
 
-  /** @param selected `COMPOSE_PROJECT_NAME` of the shell or of an `--env-file`, but never that of `.env` */
-  constructor(entries: ReadonlyMap<string, StackEntry>, flags: ProjectFlags, selected?: string) {
+  constructor(entries: ReadonlyMap<string, StackEntry>, flags: ProjectFlags) {
     this.#entries = entries;
     this.#flags = flags;
     this.#first = composeFiles(flags)[0] ?? '';
-    this.#selected = selected;
   }
 
   get names(): readonly string[] {
@@ -127,7 +148,7 @@ export class StackList {
 
   /** The stack of a command that names none. It may be unlisted. */
   get chosen(): string | undefined {
-    return this.#selected ?? (this.#entries.size === 1 ? this.names[0] : undefined);
+    return stackOfShell() ?? (this.#entries.size === 1 ? this.names[0] : undefined);
   }
 
   /** The listed stack to which a full name such as `shop_db` belongs. */
@@ -136,6 +157,11 @@ export class StackList {
       .filter((stack) => name.startsWith(`${stack}_`))
       .toSorted()
       .at(-1);
+  }
+
+  /** The listed stacks whose entries have this Compose file. */
+  stacksWith(path: string): readonly string[] {
+    return this.names.filter((stack) => hasFile(this.#composeFilesOf(stack), path));
   }
 
   /** @param advice how to name a stack in this command @throws CommandError if none is named or chosen */
@@ -157,7 +183,7 @@ export class StackList {
   filesOf(name: string | undefined): ProjectFiles {
     if (this.#flags.isLocal === true) return this.#localFiles();
     const stack = this.choose(name);
-    if (this.has(stack)) return this.#files(stack, this.#envFilesOf(stack));
+    if (this.has(stack)) return this.#ownFiles(stack, this.#envFilesOf(stack));
     throw new CommandError(
       `cannot find stack ${stack} in x-skein.stacks: ${this.#description}. Correct the name, or add it there`,
       ExitCode.USAGE,
@@ -166,42 +192,67 @@ export class StackList {
 
   /** For a command that needs only names and the context, and so works for an unlisted stack or without its env files. */
   summaryFilesOf(stack: string): ProjectFiles {
-    const listed = this.#envFilesOf(stack);
-    return this.#files(stack, listed.filter(existsSync), listed);
+    if (!this.has(stack)) return this.#files(stack, []);
+    return this.#ownFiles(stack, this.#envFilesOf(stack).filter(existsSync));
   }
 
   /** `skein up` is for development, so it gets the override file, and an entry's files only if the shell names it. */
   #localFiles(): ProjectFiles {
-    const stack = this.#selected;
+    const stack = stackOfShell();
     const { paths, around } = plainFiles(this.#flags);
     if (stack === undefined || !this.has(stack))
       return { paths, around: { ...around, listed: { foreignEnvFiles: [] } } };
-    const flags = { ...this.#flags, 'compose-file': paths, isLocal: false };
-    return new StackList(this.#entries, flags).filesOf(stack);
+    const flags = { ...this.#flags, 'compose-file': paths };
+    return new StackList(this.#entries, flags).#files(stack, this.#envFilesOf(stack));
   }
 
   #placed(paths: readonly string[] = []): readonly string[] {
     return paths.map((path) => (isAbsolute(path) ? path : join(dirname(this.#first), path)));
   }
 
+  #composeFilesOf(stack: string): readonly string[] {
+    return [this.#first, ...this.#placed(this.#entries.get(stack)?.files)];
+  }
+
   #envFilesOf(stack: string): readonly string[] {
     return this.#placed(this.#entries.get(stack)?.envFiles);
   }
 
-  /** @param listed the entry's env files, of which only those in `read` are read */
-  #files(stack: string, read: readonly string[], listed = read): ProjectFiles {
+  #envFilesOrDefaultOf(stack: string): readonly string[] {
+    const listed = this.#envFilesOf(stack);
+    return listed.length === 0 ? this.#placed(['.env']) : listed;
+  }
+
+  /** Like `#files`. @throws CommandError if a flag or variable adds a file that only other entries have */
+  #ownFiles(stack: string, read: readonly string[]): ProjectFiles {
+    const files = this.#files(stack, read);
+    for (const path of [...files.paths, ...(files.around.envFiles ?? [])]) {
+      const owners = this.names.filter((each) =>
+        hasFile([...this.#composeFilesOf(each), ...this.#envFilesOrDefaultOf(each)], path),
+      );
+      if (owners.length === 0 || owners.includes(stack)) continue;
+      throw new CommandError(
+        `cannot use ${relative('.', path)} for stack ${stack}: in x-skein.stacks it belongs to ${owners.join(', ')}. Name that stack, or add the file to the entry of ${stack}`,
+        ExitCode.USAGE,
+      );
+    }
+    return files;
+  }
+
+  /** @param read those of the entry's env files that are read */
+  #files(stack: string, read: readonly string[]): ProjectFiles {
     const { 'compose-file': named = [], 'env-file': namedEnvFiles = [] } = this.#flags;
-    const own = [this.#first, ...this.#placed(this.#entries.get(stack)?.files)];
+    const listed = this.#envFilesOf(stack);
     const around = projectContext(
       listed.length === 0 ? this.#flags : { 'env-file': [...read, ...namedEnvFiles] },
     );
     const dotEnv = this.#placed(['.env']);
-    const ownEnvFiles = [...(listed.length === 0 ? dotEnv : listed), ...(around.envFiles ?? [])];
+    const ownEnvFiles = [...this.#envFilesOrDefaultOf(stack), ...(around.envFiles ?? [])];
     const foreignEnvFiles = [...dotEnv, ...this.names.flatMap((each) => this.#envFilesOf(each))]
-      .filter((path) => !ownEnvFiles.some((other) => isSame(path, other)))
+      .filter((path) => !hasFile(ownEnvFiles, path))
       .map((path) => resolve(path));
     // Merging a file twice would repeat the items of its lists.
-    const paths = [...own, ...named].filter(
+    const paths = [...this.#composeFilesOf(stack), ...named].filter(
       (path, at, all) => all.findIndex((other) => isSame(path, other)) === at,
     );
     return {
@@ -218,3 +269,6 @@ export class StackList {
 
 const isSame = (path: string, other: string): boolean =>
   resolve(path) === resolve(other) || machine.isSameFile?.(path, other) === true;
+
+const hasFile = (paths: readonly string[], path: string): boolean =>
+  paths.some((other) => isSame(path, other));

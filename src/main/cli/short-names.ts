@@ -8,7 +8,7 @@ import type { ProjectSummary } from '../../shared/stack/compose/compose-file.ts'
 import type { Config, Secret } from '../../shared/wire/gen/objects.ts';
 import { CommandError, ExitCode } from './command-error.ts';
 import { NoManagerError, withCluster } from './connection.ts';
-import { findComposeFiles, type ProjectFlags, type StackList } from './project.ts';
+import { findComposeFiles, type ProjectFlags, type StackList, stackOfShell } from './project.ts';
 import { isExplicit, Summaries } from './project-summaries.ts';
 import type { Selection } from './remote/selection.ts';
 import type { Terminal } from './terminal/terminal.ts';
@@ -178,7 +178,8 @@ export class ShortNames {
     stacks: readonly string[] = [],
   ): Promise<ShortNames> {
     const names = words.flatMap((word) => nameIn(word) ?? []);
-    if (names.length + stacks.length === 0) return new ShortNames([], undefined);
+    if (names.length + stacks.length === 0 && stackOfShell() === undefined)
+      return new ShortNames([], undefined);
     const summaries = await Summaries.open(flags, terminal);
     if (summaries.list !== undefined)
       return ShortNames.#listed(words, stacks, summaries, summaries.list);
@@ -216,7 +217,8 @@ export class ShortNames {
       ...owners,
       ...(short.length > 0 ? candidates : []),
     ];
-    const about = named.length === 0 && isExplicit(summaries.flags) ? candidates : named;
+    const implied = isExplicit(summaries.flags) ? candidates : [stackOfShell() ?? []].flat();
+    const about = named.length === 0 ? implied : named;
     return new ShortNames(short, undefined, await summaries.ofEach([...new Set(about)]));
   }
 

@@ -65,8 +65,14 @@ export type RelativeBinds = ReadonlyMap<string, string>;
 
 export const bindKey = ({ source, target }: Mount): string => JSON.stringify([source, target]);
 
+/** The codes with which an optional file counts as absent. */
+const ABSENT = ['ENOENT', 'EISDIR'];
+
 /** The error of a text that needs a stored value, before those are fetched. */
 export const NOT_FETCHED = 'this value depends on the stored variables';
+
+/** The cause in the error for another stack's env file. */
+export const FOREIGN_FILE = "it is not this stack's env_file in x-skein.stacks";
 
 export class Outside {
   readonly #path: string;
@@ -181,7 +187,7 @@ export class Outside {
   refuseDotEnv(name: string): void {
     if (this.isForeign(name)) {
       throw new SyntaxProblem(
-        `cannot use the file ${name}: it is not this stack's env_file in x-skein.stacks, so it may have another stack's passwords; ` +
+        `cannot use the file ${name}: ${FOREIGN_FILE}, so it may have another stack's passwords; ` +
           "name the stack's own file instead, or use stored variables",
       );
     }
@@ -336,7 +342,11 @@ export class Outside {
     scope: Scope = { first: NO_VARIABLES, last: this.valueOf },
   ): ReadonlyMap<string, string> {
     if (this.#stored === undefined || !this.isDotEnv(file.path)) {
-      this.refuseDotEnv(file.path);
+      const isHarmless =
+        !file.isRequired &&
+        this.isForeign(file.path) &&
+        this.#read(file.path, place, ABSENT) === undefined;
+      if (!isHarmless) this.refuseDotEnv(file.path);
       return this.#parse(file, place, scope);
     }
     if (file.isRaw) {
@@ -355,7 +365,7 @@ export class Outside {
     place: SourcePosition,
     { first, last }: Scope,
   ): ReadonlyMap<string, string> {
-    const bytes = this.#read(name, place, isRequired ? [] : ['ENOENT', 'EISDIR']);
+    const bytes = this.#read(name, place, isRequired ? [] : ABSENT);
     if (bytes === undefined) {
       this.unset.add(place, name);
       return new Map();

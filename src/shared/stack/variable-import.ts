@@ -19,6 +19,17 @@ const TEXT_MAX = 8 * VARIABLES_BYTES_MAX;
 
 const NO_VALUE = 'a line has no "=", and an import does not read your shell; use NAME=VALUE';
 
+/**
+ * A line of a key or token may have an `=` too, and names are printed and shown to every role. So only Compose's
+ * characters are accepted, and the colon of `Logging:Level`, which Skein reads in any env file.
+ *
+ * @throws SyntaxProblem
+ */
+function requireName(name: string): void {
+  if (/^[\p{L}\p{N}_.:[\]-]+$/u.test(name)) return;
+  throw new SyntaxProblem('this line does not begin with the name of a variable; use NAME=VALUE');
+}
+
 type Part = string | (Omit<Reference, 'other'> & { readonly other: readonly Part[] });
 
 /** Without empty texts, and with adjacent ones joined. */
@@ -111,6 +122,7 @@ function ofEnvFile(text: string, file: string): readonly Definition[] {
   const problems: Problem[] = [];
   const templates = new Templates(file);
   eachSetting(text, { file, problems }, (setting) => {
+    requireName(setting.name);
     const template = templateOf(setting, true);
     if (template !== undefined) templates.define(setting.name, template);
     else if (!templates.byName.has(setting.name)) throw new SyntaxProblem(NO_VALUE);
@@ -122,11 +134,25 @@ function ofEnvFile(text: string, file: string): readonly Definition[] {
   });
 }
 
-function ofRawFile(text: string): readonly Definition[] {
-  const values = rawVariablesOf(text, () => {
+function ofRawLine(line: string): readonly Definition[] {
+  const values = rawVariablesOf(line, () => {
     throw new SyntaxProblem(`${NO_VALUE}. Store a value of several lines with "skein env set"`);
   });
+  for (const name of values.keys()) requireName(name);
   return Array.from(values, ([name, value]) => ({ name, value }));
+}
+
+const ofRawFile = (text: string, file: string): readonly Definition[] =>
+  text.split('\n').flatMap((line, at) => atLine(file, at + 1, () => ofRawLine(line)));
+
+/** @throws ConfigError in place of a SyntaxProblem */
+function atLine<T>(file: string, line: number, read: () => T): T {
+  try {
+    return read();
+  } catch (error) {
+    if (!(error instanceof SyntaxProblem)) throw error;
+    throw new ConfigError([{ file, line, column: 1, text: error.message }]);
+  }
 }
 
 /** Keeps the digits of a number as they are written. */
@@ -155,10 +181,6 @@ export function definitionsIn(
   format: (typeof IMPORT_FORMATS)[number],
 ): ReadonlyMap<string, Definition> {
   const read = { env: ofEnvFile, raw: ofRawFile, json: ofJson }[format];
-  try {
-    return new Map(read(textOf(bytes, file), file).map((each) => [each.name, each]));
-  } catch (error) {
-    if (!(error instanceof SyntaxProblem)) throw error;
-    throw new ConfigError([{ file, line: 1, column: 1, text: error.message }]);
-  }
+  const definitions = atLine(file, 1, () => read(textOf(bytes, file), file));
+  return new Map(definitions.map((each) => [each.name, each]));
 }

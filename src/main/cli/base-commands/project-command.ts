@@ -3,8 +3,8 @@ import type { ProjectSummary } from '../../../shared/stack/compose/compose-file.
 import { ClientCommand } from './client-command.ts';
 import { CommandError, ExitCode } from '../command-error.ts';
 import { type Clients, withCluster } from '../connection.ts';
-import type { ProjectFlags } from '../project.ts';
-import { Summaries } from '../project-summaries.ts';
+import { type ProjectFlags, stackOfShell } from '../project.ts';
+import { isExplicit, Summaries } from '../project-summaries.ts';
 import type { Selection } from '../remote/selection.ts';
 import { ShortNames, type Word } from '../short-names.ts';
 
@@ -38,12 +38,10 @@ export abstract class ProjectCommand extends ClientCommand {
     const { list } = summaries;
     const isUnlisted = list?.has(stack) === false;
     const isOwn = (isUnlisted ? stack === list.chosen : stack === project?.stack) || isAnyOwn;
-    return {
-      stack,
-      project,
-      isUnlisted,
-      socket: (await this.selectCluster(isOwn ? project?.context : undefined)).socket,
-    };
+    const ofShell = isUnlisted && !isExplicit(flags) ? stackOfShell() : undefined;
+    const own = isOwn ? project : undefined;
+    const { context } = (ofShell === undefined ? own : await summaries.of(ofShell)) ?? {};
+    return { stack, project, isUnlisted, socket: (await this.selectCluster(context)).socket };
   }
 
   /** Like `selectStack`, but with a name alone only `x-skein.stacks` can select another cluster. */

@@ -2,6 +2,7 @@
 import { getVariables, setVariables } from '../../../shared/client/variables.ts';
 import { stackNameProblem } from '../../../shared/model/stack-names.ts';
 import { type Definition, isSameDefinition } from '../../../shared/model/variables.ts';
+import { ofStack } from '../../../shared/stack/labels.ts';
 import { afterStoring } from '../../../shared/stack/variable-references.ts';
 import { CommandError, ExitCode } from '../command-error.ts';
 import { confirm } from '../confirm.ts';
@@ -48,12 +49,19 @@ export abstract class VariablesCommand extends ProjectCommand {
    * @returns the names of the stack's other variables
    */
   protected store(
-    { stack, socket, project }: StackSelection,
+    { stack, socket, project, isUnlisted }: StackSelection,
     definitions: readonly Definition[],
     flags: { readonly yes: boolean },
   ): Promise<readonly string[]> {
     return withCluster(socket, async (cluster) => {
       const before = await getVariables(cluster, stack);
+      const isNew = isUnlisted === true && before.length === 0;
+      if (isNew && ofStack(stack, (await cluster.control.ListServices({})).services).length === 0) {
+        throw new CommandError(
+          `cannot store variables for stack ${stack}: neither x-skein.stacks nor the cluster has it. Correct the name, or add it to the list`,
+          ExitCode.USAGE,
+        );
+      }
       const stored = new Map(before.map((each) => [each.name, each]));
       const given = new Set(definitions.map(({ name }) => name));
       const others = before.filter(({ name }) => !given.has(name));

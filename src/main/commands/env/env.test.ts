@@ -206,6 +206,16 @@ test('[ENV24] the formats raw and json keep every character', async (t) => {
     );
 });
 
+test('[ENV26] a line of a key is not taken for a name', async (t) => {
+  const { env, stored } = await open(t);
+  for (const format of ['--format=raw', '--format=env']) {
+    await refuses(env('import', [format, '-'], 'K=a\nhunter2/x+y==\n'), /stdin:2:1: this line/);
+    assert.deepEqual(stored(), {});
+  }
+  await env('import', ['--format=raw', '-'], 'a.b-c[0]=1\nLogging:Level=2\nÄ_1=3');
+  assert.deepEqual(stored(), { 'a.b-c[0]': '1', 'Logging:Level': '2', Ä_1: '3' });
+});
+
 test('[ENV25] an older manager neither gets a reference nor can read one', async (t) => {
   const { env, store, socket } = await open(t);
   const decoded = () => {

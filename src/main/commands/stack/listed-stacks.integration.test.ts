@@ -1,6 +1,6 @@
 /** `x-skein.stacks`: one project's directory, and several stacks. */
 import assert from 'node:assert/strict';
-import { rm } from 'node:fs/promises';
+import { mkdir, rm, symlink } from 'node:fs/promises';
 import { basename } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { tryRun } from '../../../../test/support/run.ts';
@@ -24,10 +24,12 @@ const DB = 'image: "db:${TAG}", environment: ["STACK=${COMPOSE_PROJECT_NAME}"]';
 const composeFile = ({ stacks = STACKS, db = DB, more = '' } = {}): string =>
   `name: shop\nx-skein:\n  stacks: ${stacks}\nservices: { db: { ${db} } }\nvolumes: { data: {} }\n${more}`;
 
-function choose(stack: string): Disposable {
-  process.env['COMPOSE_PROJECT_NAME'] = stack;
-  return { [Symbol.dispose]: () => void delete process.env['COMPOSE_PROJECT_NAME'] };
+function inShell(name: string, value: string): Disposable {
+  process.env[name] = value;
+  return { [Symbol.dispose]: () => void Reflect.deleteProperty(process.env, name) };
 }
+
+const choose = (stack: string): Disposable => inShell('COMPOSE_PROJECT_NAME', stack);
 
 async function enter(t: TestContext, services: readonly Implementation[] = []) {
   const undo = new AsyncDisposableStack();
@@ -129,17 +131,79 @@ test('[MNG230] flags add to an entry, and the printed file is that stack alone',
   const byName = await config('--stack', 'shop-staging');
   assert.match(byName, /^name: shop-staging$/m);
   assert.doesNotMatch(byName, /stacks|DEV/);
-  await write('named.env', 'COMPOSE_PROJECT_NAME=shop-staging');
-  const files = ['-c', 'compose.yaml', '-c', './staging.yaml', '--env-file', 'named.env'];
+  const named = ['-c', 'compose.yaml', '-c', './staging.yaml', '--env-file', 'staging.env'];
+  const files = ['--stack', 'shop-staging', ...named];
   assert.equal(await config(...files), byName);
   assert.match(await config(...files, '-c', 'compose.override.yaml'), /DEV/);
   assert.equal(await config('-c', await write('printed.yaml', byName)), byName);
 });
 
+test('[MNG232] no env file chooses the stack', async (t) => {
+  const { run } = await enter(t);
+  await assert.rejects(run('deploy', ['--env-file', '.env']), /cannot choose a stack/);
+  using _ = inShell('COMPOSE_ENV_FILES', '.env');
+  await assert.rejects(run('deploy'), /cannot choose a stack/);
+});
+
+test("[MNG236] no flag or variable gives a stack another entry's file", async (t) => {
+  const { run, write } = await enter(t);
+  await symlink('staging.yaml', 'link.yaml');
+  const message = /cannot use \S+ for stack shop: in x-skein.stacks it belongs to shop-staging\./;
+  await assert.rejects(
+    run('stack:config', ['--stack', 'shop-staging', '--env-file', '.env']),
+    /cannot use .env for stack shop-staging: .* belongs to shop\./,
+  );
+  {
+    using _ = inShell('COMPOSE_ENV_FILES', 'staging.env');
+    await assert.rejects(run('deploy', ['shop']), message);
+    await assert.rejects(run('env:ls', ['--stack', 'shop']), message);
+  }
+  using _ = choose('shop');
+  for (const name of ['deploy', 'stack:config', 'rollback', 'env:ls'] as const) {
+    for (const file of ['staging.yaml', 'link.yaml'])
+      await assert.rejects(run(name, ['-c', 'compose.yaml', '-c', file]), message);
+    await assert.rejects(run(name, ['--env-file', './staging.env']), message);
+  }
+  const stacks = '{ shop: {}, shop-dev: { files: compose.override.yaml } }';
+  await write('compose.yaml', composeFile({ stacks }));
+  assert.equal(await local(), 'db:production DEV=1 STACK=shop');
+});
+
+test("[MNG237] an entry's file is refused as the first file", async (t) => {
+  const { run, write } = await enter(t);
+  const message = /staging.yaml as the first Compose file: \S+ lists it for shop-staging/;
+  for (const name of ['deploy', 'stack:config', 'rollback', 'stack:history', 'env:ls'] as const)
+    await assert.rejects(run(name, ['-c', 'staging.yaml']), message);
+  await write('other.yaml', 'name: other\nservices: { web: { image: web } }');
+  assert.match((await run('stack:config', ['-c', 'other.yaml'])).stdout, /name: other/);
+  await mkdir('app');
+  process.chdir('app');
+  await assert.rejects(run('env:set', ['-c', '../staging.yaml', 'A']), message);
+});
+
+test('[ENV27] variables are stored only for a stack that the list or the cluster has', async (t) => {
+  const { run, write } = await enter(t);
+  const set = (stack: string, name = 'A') =>
+    run('env:set', ['--stack', stack, name], new FakeTerminal({ input: '1' }));
+  await assert.rejects(set('shop-stagign'), /neither x-skein.stacks nor the cluster has it/);
+  assert.equal((await run('env:ls', ['-q', '--stack', 'shop-stagign'])).stdout, '');
+  await set('shop-staging');
+  await run('deploy', [...DEPLOY, 'shop']);
+  await write('compose.yaml', composeFile({ stacks: '{ other: {} }' }));
+  for (const stack of ['shop', 'shop-staging'])
+    assert.match((await set(stack, 'B')).stdout, /^Stored 1 variable/);
+  await mkdir('app');
+  process.chdir('app');
+  await assert.rejects(set('shop-stagign'), /neither x-skein.stacks nor the cluster has it/);
+  await write('compose.yaml', 'services: { stacks: { image: app } }');
+  assert.match((await set('new')).stdout, /^Stored 1 variable/);
+  await assert.rejects(run('env:ls'), /cannot find compose.yaml/);
+});
+
 test('[MNG230] a list that is invalid, or that has not chosen the files, is refused', async (t) => {
   const { run, write } = await enter(t);
   await assert.rejects(
-    run('stack:config', ['-c', 'staging.yaml', '-c', 'compose.yaml']),
+    run('stack:config', ['-c', 'compose.override.yaml', '-c', 'compose.yaml']),
     /compose.yaml:3:3: x-skein.stacks belongs in the first file/,
   );
   assert.throws(
@@ -185,6 +249,7 @@ test("[MNG233] [KEYF2] a stack gets no other stack's env file", async (t) => {
     ]) {
       await write('compose.yaml', composeFile(parts));
       await assert.rejects(read(stack), /it is not this stack's env_file/);
+      await assert.rejects(config(stack), /is invalid/);
     }
   }
   await write('.env', 'TAG=production\nPASSWORD=secret');
@@ -192,6 +257,12 @@ test("[MNG233] [KEYF2] a stack gets no other stack's env file", async (t) => {
   await write('compose.yaml', composeFile({ more: 'include: [part.yaml]' }));
   assert.match(await config('shop'), /web:secret/);
   assert.match(await config('shop-staging'), /web:none/);
+
+  const db = `${DB}, env_file: [{ path: .env, required: false }]`;
+  await write('compose.yaml', composeFile({ db }));
+  await assert.rejects(read('shop-staging'), /it is not this stack's env_file/);
+  await rm('.env');
+  assert.match(await config('shop-staging'), /db:staging/);
 });
 
 const contextOf = async (words: readonly Word[], ...stacks: string[]) =>
@@ -211,6 +282,17 @@ test("[MNG234] a listed stack's name, and the names of its objects, select its c
   assert.equal(await contextOf([{ form: 'service', text: 'shop_db' }], 'other'), undefined);
   await assert.rejects(contextOf([{ form: 'volume', text: 'data' }]), /cannot choose a stack/);
   await assert.rejects(contextOf([], 'shop', 'shop-staging'), /have different contexts/);
+  assert.equal(await contextOf([]), undefined);
+  {
+    using _ = choose('shop-staging');
+    assert.equal(await contextOf([]), 'test');
+    assert.equal(await contextOf([], 'other'), 'test');
+    assert.equal(await contextOf([], 'shop'), undefined);
+  }
+  await mkdir('app');
+  process.chdir('app');
+  assert.equal(await contextOf([], 'shop-staging'), 'test');
+  process.chdir('..');
   await write('compose.yaml', composeFile({ more: 'broken: [' }));
   assert.equal(intendedProject({}, 'shop-staging')?.context, 'test');
 });

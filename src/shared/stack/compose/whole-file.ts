@@ -1,6 +1,6 @@
 /** What `skein stack config` prints: files as one Compose file, and a cluster file in the words of Compose. */
 import { dirname, resolve } from 'node:path';
-import type { FileContext } from '../outside.ts';
+import { type FileContext, FOREIGN_FILE } from '../outside.ts';
 import { ConfigError } from '../problems.ts';
 import { textOf as decoded } from '../source/encoding.ts';
 import { type Problem, type Tree, treeAt } from '../source/tree.ts';
@@ -63,7 +63,7 @@ export function wholeFile(
   }
   const payloads = payloadPlaces(loaded.tree);
   const isInvalid = [...new Set(warnings).difference(new Set(notes))].some(
-    (error) => !payloads.has(placeKey(error)),
+    (error) => !payloads.has(placeKey(error)) || error.text.includes(FOREIGN_FILE),
   );
   // Stored values belong to one stack, so they are not printed under the name of another.
   const isRenamed = options.name !== undefined || variablesKeyIn(whole) !== undefined;
