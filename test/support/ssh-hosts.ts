@@ -100,6 +100,7 @@ export class SshHost {
   async #start(): Promise<SshHost> {
     const name = this.#name;
     this.#boots += 1;
+    this.#pid = 0;
     const cgroup = join(cgroupRoot() ?? '', `skein-host-${this.namespace.name}-${this.#boots}`);
     mkdirSync(cgroup);
     const unshare = 'unshare --mount --pid --uts --ipc --cgroup --fork --kill-child --mount-proc';
@@ -109,6 +110,11 @@ export class SshHost {
       stdio: ['ignore', 'ignore', 'inherit'],
     });
     const { pid = 0 } = child;
+    const boots = this.#boots;
+    // Another process may get the ID, and a script for this host would then run on the real machine.
+    child.once('exit', () => {
+      if (this.#boots === boots) this.#pid = 0;
+    });
     this.#undo.add(`stop ${name}`, () => {
       if ((child.exitCode ?? child.signalCode) === null && pid !== 0) signalIfThere(pid, 'SIGKILL');
       const isEmpty = (): boolean =>
@@ -158,7 +164,7 @@ export class SshHost {
 
   /** Kills all the host's processes at once. */
   kill(): void {
-    signalIfThere(this.#pid, 'SIGKILL');
+    if (this.isOn) signalIfThere(this.#pid, 'SIGKILL');
   }
 
   get address(): string {
