@@ -13,14 +13,16 @@ import { until } from '../support/until.ts';
 
 const OPTIONS = { skip: whyNoPatchLab() ?? false, timeout: 2_400_000 };
 
-/** Only the manager can run it, so the worker is patched first and gets no task. */
+/** Its data is on the manager, so the worker is patched first and gets no task. */
 const STACK = `services:
   web:
     build: { dockerfile_inline: "FROM scratch\\nCOPY busybox /" }
     command: [/busybox, sh, -c, 'echo hello >/index.html; exec /busybox httpd -f -h /']
     stop_signal: SIGKILL
     ports: ['8080:80']
+    volumes: ['data:/data']
     deploy: { placement: { constraints: [node.role == manager] } }
+volumes: { data: }
 `;
 
 /** Docker still answers. */
