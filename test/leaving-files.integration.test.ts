@@ -61,6 +61,37 @@ test('[NODE24] nothing stays if no file was written', async (t) => {
   assert.deepEqual(fs.readdirSync(stateDir), []);
 });
 
+function start(root: string, path: string, file: TaskFile): void {
+  const files = new KeptFiles(root);
+  files.permit(path, { name: './acme.json', writes: true, isState: true }, file);
+  if (process.getuid?.() === 0) files.applySentOwner(path, file);
+}
+
+function accessOf(path: string) {
+  const { mode, uid, gid } = fs.statSync(path);
+  return { mode: mode & 0o777, uid, gid };
+}
+
+test('[BIND38] a copy keeps the mode and owner that a container left, until the service asks for others', async (t) => {
+  const [from, to] = [open(t), open(t)];
+  const [source, target] = [from.mount('./acme.json'), to.mount('./acme.json')];
+  start(from.root, source, SENT);
+  fs.writeFileSync(source, 'key');
+  fs.chmodSync(source, 0o600);
+  if (process.getuid?.() === 0) fs.chownSync(source, 1000, 1001);
+  const left = accessOf(source);
+  for (const file of [SENT, { ...SENT, mode: 0o660 }, { ...SENT, uid: 70, gid: 71 }]) {
+    start(to.root, target, file);
+    const part = (await readPart(from.root, FilePart.create({ path: source }))) ?? assert.fail();
+    await writePart(to.root, { ...part, stack: 'shop', name: './acme.json' });
+    start(to.root, target, file);
+    const { mode, uid } = accessOf(target);
+    if (file === SENT) assert.deepEqual(accessOf(target), left);
+    else if (file.uid === 0) assert.equal(mode, 0o660);
+    else assert.deepEqual([mode, uid], [0o600, process.getuid?.() || 70]);
+  }
+});
+
 test('[BIND34] a large file arrives in place, and the changes that it replaces are kept', async (t) => {
   const [from, to] = [open(t), open(t)];
   const [source, target] = [from.mount('./db.json'), to.mount('./db.json')];

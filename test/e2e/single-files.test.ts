@@ -118,4 +118,18 @@ test('single files are sent and protected', { skip: whyNoLaptop() }, async (t) =
       (await laptop.sh('md5sum <large.db')).trim(),
     );
   });
+
+  await t.test('[BIND38] a drain copies written files with their modes and owners', async () => {
+    await skein('service', 'rm', 'app_large');
+    const other = await addServer('h2', 'redis');
+    await skein('node', 'add', `ssh://root@${other.address}`, ...SETUP);
+    await inside('web', 'chown 1000:1001 /data/app.db; chmod 600 /app.ini');
+    const access = (): Promise<string> =>
+      inside('web', 'stat -c %a:%u:%g /data/app.db /app.ini | xargs');
+    assert.equal(await access(), '644:1000:1001 600:1234:1234');
+    await skein('node', 'drain', 'h1');
+    assert.match(await other.sh('docker ps --format {{.Names}}'), /app_web/);
+    assert.equal(await access(), '644:1000:1001 600:1234:1234');
+    assert.match(await inside('web', 'cat /app.ini'), /b=2/);
+  });
 });

@@ -4695,6 +4695,14 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['offset', 'offset', 5, 'int64', 'optional'],
     ['data', 'data', 6, 'bytes', 'optional'],
     ['is_last', 'isLast', 7, 'bool', 'optional'],
+    ['access', 'access', 8, 'skein.v1.FileAccess', 'optional'],
+  ],
+  'skein.v1.FileAccess': [
+    ['mode', 'mode', 1, 'uint32', 'optional'],
+    ['uid', 'uid', 2, 'uint32', 'optional'],
+    ['gid', 'gid', 3, 'uint32', 'optional'],
+    ['applied', 'applied', 4, 'string', 'optional'],
+    ['sent_owner', 'sentOwner', 5, 'string', 'optional'],
   ],
   'skein.v1.CompleteVolumeOrderRequest': [
     ['id', 'id', 1, 'string', 'optional'],

@@ -3266,9 +3266,10 @@ export type FilePart = {
   readonly offset: number;
   readonly data: Uint8Array;
   readonly isLast: boolean;
+  readonly access: FileAccess | undefined;
 };
 
-const KNOWN_FilePart: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7]);
+const KNOWN_FilePart: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8]);
 export const FilePart: Codec<FilePart> = {
   name: 'skein.v1.FilePart',
   create(init: Init<FilePart> = {}): FilePart {
@@ -3280,11 +3281,19 @@ export const FilePart: Codec<FilePart> = {
       offset: init.offset ?? 0,
       data: init.data ?? EMPTY_BYTES,
       isLast: init.isLast ?? false,
+      access: init.access === undefined ? undefined : FileAccess.create(init.access),
     };
   },
   encode: (message) => encodeWith(FilePart.write, message),
   decode: (bytes) => decodeWith('skein.v1.FilePart', FilePart.read, bytes),
   write(w: Writer, m: FilePart): void {
+    let mark = 0;
+    if (m.access !== undefined) {
+      mark = w.length;
+      FileAccess.write(w, m.access);
+      w.close(mark);
+      w.varint(66);
+    }
     if (m.isLast !== false) {
       w.bool(m.isLast);
       w.varint(56);
@@ -3315,6 +3324,7 @@ export const FilePart: Codec<FilePart> = {
     }
   },
   read(r: Reader, end: number): FilePart {
+    let inner = 0;
     let _path: string = '';
     let _stack: string = '';
     let _name: string = '';
@@ -3322,6 +3332,7 @@ export const FilePart: Codec<FilePart> = {
     let _offset: number = 0;
     let _data: Uint8Array = EMPTY_BYTES;
     let _isLast: boolean = false;
+    let _access: FileAccess | undefined;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -3346,6 +3357,10 @@ export const FilePart: Codec<FilePart> = {
         case 56:
           _isLast = r.bool();
           break;
+        case 66:
+          _access = FileAccess.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
         default:
           r.skip(tag, KNOWN_FilePart);
       }
@@ -3358,6 +3373,89 @@ export const FilePart: Codec<FilePart> = {
       offset: _offset,
       data: _data,
       isLast: _isLast,
+      access: _access,
+    };
+  },
+};
+
+export type FileAccess = {
+  readonly mode: number;
+  readonly uid: number;
+  readonly gid: number;
+  readonly applied: string;
+  readonly sentOwner: string;
+};
+
+const KNOWN_FileAccess: ReadonlySet<number> = new Set([1, 2, 3, 4, 5]);
+export const FileAccess: Codec<FileAccess> = {
+  name: 'skein.v1.FileAccess',
+  create(init: Init<FileAccess> = {}): FileAccess {
+    return {
+      mode: init.mode ?? 0,
+      uid: init.uid ?? 0,
+      gid: init.gid ?? 0,
+      applied: init.applied ?? '',
+      sentOwner: init.sentOwner ?? '',
+    };
+  },
+  encode: (message) => encodeWith(FileAccess.write, message),
+  decode: (bytes) => decodeWith('skein.v1.FileAccess', FileAccess.read, bytes),
+  write(w: Writer, m: FileAccess): void {
+    if (m.sentOwner !== '') {
+      w.string(m.sentOwner);
+      w.varint(42);
+    }
+    if (m.applied !== '') {
+      w.string(m.applied);
+      w.varint(34);
+    }
+    if (m.gid !== 0) {
+      w.varint(m.gid);
+      w.varint(24);
+    }
+    if (m.uid !== 0) {
+      w.varint(m.uid);
+      w.varint(16);
+    }
+    if (m.mode !== 0) {
+      w.varint(m.mode);
+      w.varint(8);
+    }
+  },
+  read(r: Reader, end: number): FileAccess {
+    let _mode: number = 0;
+    let _uid: number = 0;
+    let _gid: number = 0;
+    let _applied: string = '';
+    let _sentOwner: string = '';
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 8:
+          _mode = r.uint32();
+          break;
+        case 16:
+          _uid = r.uint32();
+          break;
+        case 24:
+          _gid = r.uint32();
+          break;
+        case 34:
+          _applied = r.string();
+          break;
+        case 42:
+          _sentOwner = r.string();
+          break;
+        default:
+          r.skip(tag, KNOWN_FileAccess);
+      }
+    }
+    return {
+      mode: _mode,
+      uid: _uid,
+      gid: _gid,
+      applied: _applied,
+      sentOwner: _sentOwner,
     };
   },
 };
