@@ -11,6 +11,13 @@ test('UTF-8 is read with and without a byte order mark', () => {
   assert.equal(textOf(Buffer.from(''), 'x.yaml'), '');
 });
 
+test('lone CRs are refused as line ends, but not at the end of a single line or beside LFs', () => {
+  for (const text of ['# prod\rPW=secret\r', '# prod\rPW=secret'])
+    assert.throws(() => textOf(Buffer.from(text), 'app.env'), /app\.env:1:7: .*lone CR/);
+  for (const text of ['PW=secret\r', 'PW="a\rb"\n'])
+    assert.equal(textOf(Buffer.from(text), 'app.env'), text);
+});
+
 test('UTF-16 is refused, also where it is valid UTF-8', () => {
   for (const text of [`\uFEFF${TEXT}`, TEXT, 'name: shop\n']) {
     const little = Buffer.from(text, 'utf16le');
