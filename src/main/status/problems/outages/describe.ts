@@ -4,6 +4,7 @@ import { nodeName, skeinCommand } from '../../../../shared/client/diagnosis/diag
 import { stackPolicyName } from '../../../../shared/model/data/stack-policy.ts';
 import { isFailoverReady, leaseOf } from '../../../../shared/model/data/volume-failover.ts';
 import { newestCopyOf, operationTitle } from '../../../../shared/model/data/volume-moves.ts';
+import { titleAmong } from '../../../../shared/model/data/volume-titles.ts';
 import { isSticky } from '../../../../shared/model/data/volumes.ts';
 import { hostDate } from '../../../../shared/model/host-time.ts';
 import { sentence } from '../../../../shared/model/monitoring/sentence.ts';
@@ -24,6 +25,7 @@ import {
 } from '../../../../shared/wire/gen/volume_records.ts';
 import type { View } from '../../../cluster/store/view.ts';
 import { isVolumeLost, remainingCopies } from '../../../workloads/volumes/moves/wishes.ts';
+import { anonymousMounts } from '../../../workloads/volumes/node-data/kept-volumes.ts';
 import { volumePolicies, volumeRecords } from '../../../workloads/volumes/stored.ts';
 import { addressesOf } from './sites.ts';
 
@@ -39,6 +41,8 @@ export type Down = {
 type Hit = { readonly service: Service; readonly down: readonly Down[] };
 
 const nameOf = ({ spec }: Service): string => spec.annotations.name;
+const titleOf = (view: View, volume: string): string =>
+  titleAmong(volume, [...anonymousMounts(view).values()]);
 const byName = (a: Pick<Hit, 'service'>, b: Pick<Hit, 'service'>): number =>
   byAlphabet(nameOf(a.service), nameOf(b.service));
 
@@ -117,7 +121,7 @@ function drainedHome(view: View, { code, name: service }: Problem) {
     const node = view.nodes.get(home?.nodeId ?? '');
     if (node === undefined || !isDrained(node) || isVolumeLost(view, value)) continue;
     return {
-      cause: sentence`${nodeName(node)} is drained and has volume ${name}`,
+      cause: sentence`${nodeName(node)} is drained and has volume ${titleOf(view, name)}`,
       next: sentence`it returns when ${nodeName(node)} is active again`,
     };
   }
@@ -152,8 +156,9 @@ type Fate = { readonly parts: SentencePart[]; readonly failover?: string };
 /** What becomes of a volume whose node is down. */
 function fateOf(view: View, record: VolumeRecord, problems: readonly Problem[]): Fate {
   const { name, home, operation, failoverObstacle } = record;
+  const title = titleOf(view, name);
   if (operation !== undefined)
-    return { parts: sentence`volume ${name} is ${operationTitle(operation)}` };
+    return { parts: sentence`volume ${title} is ${operationTitle(operation)}` };
   const node = view.nodes.get(home?.nodeId ?? '');
   const capturedAt = newestCopyOf(record)?.capturedAt;
   if (isFailoverReady(record) && node !== undefined && capturedAt !== undefined) {
@@ -166,10 +171,10 @@ function fateOf(view: View, record: VolumeRecord, problems: readonly Problem[]):
     );
     const copy = hostDate(capturedAt);
     return {
-      parts: sentence`volume ${name} fails over at about ${at} to its copy of ${copy}, unless its node returns`,
+      parts: sentence`volume ${title} fails over at about ${at} to its copy of ${copy}, unless its node returns`,
     };
   }
-  const waits = `volume ${name} waits for node ${home?.hostname ?? ''}`;
+  const waits = `volume ${title} waits for node ${home?.hostname ?? ''}`;
   if (failoverObstacle !== undefined)
     return { parts: sentence`${waits}, and cannot fail over: ${failoverObstacle.error}` };
   if (remainingCopies(view, record).length === 0)

@@ -7,6 +7,7 @@ import { sentenceText } from '../../../../shared/model/monitoring/sentence.ts';
 import { ROUTE_LABEL_PREFIX } from '../../../../shared/model/routes/http-routes.ts';
 import { STACK_LABEL } from '../../../../shared/model/stack-names.ts';
 import { durationOf, millisOf, timestampOf } from '../../../../shared/model/time.ts';
+import { AnonymousRecord } from '../../../../shared/wire/gen/mounts.ts';
 import { ProblemList } from '../../../../shared/wire/gen/problems.ts';
 import { NodeSpecAvailability, type ServiceSpec } from '../../../../shared/wire/gen/specs.ts';
 import {
@@ -25,6 +26,7 @@ import type { Init } from '../../../../shared/wire/runtime.ts';
 import type { View } from '../../../cluster/store/view.ts';
 import { controllersOf } from '../../../orchestration/leader/leader.ts';
 import { Fleet } from '../../../orchestration/leader/services/testing/fleet.ts';
+import { anonymousRecords } from '../../../workloads/volumes/node-data/anonymous-records.ts';
 import { volumePolicies, volumeRecords } from '../../../workloads/volumes/stored.ts';
 import { DownNodes } from '../nodes/nodes.ts';
 import { ServiceProblems } from '../services/source.ts';
@@ -256,6 +258,23 @@ test('[PRB111] the time of a failover stays when its dead node is written again'
     tx.nodes.update({ ...node, status: { ...node.status, message: 'heartbeat failure' } });
   });
   assert.deepEqual(await next(), first);
+});
+
+test("[ANON17] an outage has an anonymous volume's service and path, and its command has the name", async () => {
+  const shop = await Shop.start();
+  const name = 'a'.repeat(64);
+  const kept = AnonymousRecord.create({ serviceId: 'shop_db', target: '/cache', volume: name });
+  await shop.write((tx) => void anonymousRecords.create(tx, 'kept', kept));
+  const copy = { place: { nodeId: 'n3' }, directory: 'copy', capturedAt: timestampOf(1000) };
+  await shop.volume({ name, standbys: [copy] });
+  shop.setNode(shop.taskOf('shop_db').nodeId, DOWN, ACTIVE);
+  await shop.pass(2000);
+  const [{ next, failoverVolumes } = assert.fail()] = (await shop.list()).outages;
+  assert.match(
+    next.map(({ parts }) => sentenceText(parts, String)).join(),
+    /^volume shop_db:\/cache waits .* "skein volume failover a{64}"$/,
+  );
+  assert.deepEqual(failoverVolumes, [name]);
 });
 
 test('[PRB151] a site whose volume stays on a drained node returns with that node', async () => {
