@@ -42,7 +42,7 @@ import type { Found } from '../source.ts';
 import { RECENT_MS } from '../windows.ts';
 import type { Finding } from './slot.ts';
 import { reportsOf } from '../../../workloads/volumes/locate.ts';
-import { wasInterrupted } from '../../../../shared/model/tasks/task-cause.ts';
+import { lastCheckOf, wasInterrupted } from '../../../../shared/model/tasks/task-cause.ts';
 import { isNodeOrEngineDown } from '../../../../shared/model/tasks/task-condition.ts';
 
 /** A frequent job may skip a few runs without being stuck. */
@@ -158,6 +158,11 @@ function wordsOf(subject: Subject, { code, taskId, failure }: Finding): Words {
     const command = skeinCommand('service', 'restart', service.spec.annotations.name);
     return { cause: 'task-stopped', reason: `the task ${NOT_RESTARTED}${other}`, command };
   }
+  if (code === 'unhealthy' && words?.cause === 'task-failed' && row?.state === TaskState.RUNNING)
+    return {
+      ...words,
+      reason: `the task fails its health check, and keeps running${lastCheckOf(row)}`,
+    };
   if (words !== undefined && !isInterrupted) return words;
   if (code === 'stopped') {
     const reason = `${isInterrupted ? row.err : 'the task has ended'}, and its restart policy allows no other`;

@@ -500,7 +500,8 @@ test("[DOC123] a running task that fails its image's check is a problem until th
   const err = `${CAUSE_WORDS.unhealthyContainer} container; last check: "refused"`;
   await fleet.report(TaskState.RUNNING, err);
   await fleet.pass(30_000);
-  assert.deepEqual([briefOf(fleet.problems), fleet.problems[0]?.reason], ['unhealthy web', err]);
+  const reason = 'the task fails its health check, and keeps running; last check: "refused"';
+  assert.deepEqual([briefOf(fleet.problems), fleet.problems[0]?.reason], ['unhealthy web', reason]);
   await fleet.report(TaskState.RUNNING, '');
   assert.equal(briefOf(fleet.problems), '');
 });
