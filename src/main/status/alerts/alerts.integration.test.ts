@@ -130,7 +130,11 @@ async function showsFailures(site: Site): Promise<void> {
   const { webhook, cluster } = site;
   webhook.respond = (response) => void response.writeHead(500).end(PRIVATE);
   const file = await site.urlFile(`${TEAM}/broken`);
-  await site.skein('alert:add', `broken --url-file ${file} --type slack --heartbeat 1h`);
+  await site.skein('alert:add', `broken --url-file ${file} --format slack --heartbeat 1h`);
+  await assert.rejects(
+    site.skein('alert:add', `both --url-file ${file} --format slack --type ntfy`),
+    /--format slack contradicts --type ntfy/,
+  );
   await assert.rejects(
     site.skein('alert:add', `untyped --url-file ${file} --heartbeat 1m`),
     /cannot add alert untyped: .*add --type monitor/,
