@@ -87,9 +87,11 @@ export const plainFiles = (flags: ProjectFlags, exitCode?: ExitCode): ProjectFil
   around: projectContext(flags),
 });
 
-/** Spares a project without `x-skein.stacks` the parsing of its first file. */
-export const mentionsStacks = (bytes: Uint8Array): boolean =>
-  /\bstacks["']?\s*:/.test(new TextDecoder().decode(bytes));
+/** Spares a project without `x-skein.stacks` the parsing of its first file, and that file's errors. A mount is no key. */
+export function mentionsStacks(bytes: Uint8Array): boolean {
+  const text = new TextDecoder().decode(bytes);
+  return text.includes('x-skein') && /[\s{,"']stacks["']?\s*:(?!\/)/.test(text);
+}
 
 function mayHaveList(path: string | undefined): path is string {
   if (path === undefined) return false;

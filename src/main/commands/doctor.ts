@@ -25,7 +25,8 @@ import { CommandError } from '../cli/command-error.ts';
 import { withCluster } from '../cli/connection.ts';
 import { DEFAULT_PORT, hostPort, nodeFlags } from '../cli/flags/node-flags.ts';
 import { type Column, tableOf } from '../cli/present/table.ts';
-import { contextFlag, givenIn, requireLocal, select } from '../cli/remote/selection.ts';
+import { contextFlag, type Given, givenIn, requireLocal, select } from '../cli/remote/selection.ts';
+import { ShortNames } from '../cli/short-names.ts';
 import { processTerminal, type Terminal } from '../cli/terminal/terminal.ts';
 import { realEnv } from '../env.ts';
 import { programStatus } from '../base/kit/programs/status.ts';
@@ -118,7 +119,10 @@ export class DoctorCommand extends Command {
 
   terminal: Terminal = processTerminal();
 
-  async #production(socket: string, format: string): Promise<void> {
+  async #production(given: Given, format: string): Promise<void> {
+    const selected = (ofFile?: string) => select({ ...given, ofFile });
+    const project = await ShortNames.among([], {}, this.terminal);
+    const { socket } = await selected(await project.context({}, selected));
     const facts = await withCluster(socket, readFacts);
     const findings = findingsOf(facts);
     this.terminal.out(
@@ -129,8 +133,7 @@ export class DoctorCommand extends Command {
 
   async run(): Promise<void> {
     const { flags, raw } = await this.parse(DoctorCommand);
-    if (flags.production)
-      return this.#production((await select(givenIn(raw))).socket, flags.format);
+    if (flags.production) return this.#production(givenIn(raw), flags.format);
     const socket = await requireLocal('doctor', givenIn(raw));
     const stateDir = flags['state-dir'];
     const { host, port: number } = hostPort(

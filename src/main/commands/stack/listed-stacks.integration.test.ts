@@ -181,6 +181,25 @@ test("[MNG237] an entry's file is refused as the first file", async (t) => {
   await assert.rejects(run('env:set', ['-c', '../staging.yaml', 'A']), message);
 });
 
+test('[MNG237] a broken default file stops other files only if it may have the list', async (t) => {
+  const { run, write } = await enter(t);
+  await write('other.yaml', 'name: other\nservices: { web: { image: web } }');
+  const config = () => run('stack:config', ['-c', 'other.yaml']);
+  for (const text of ['services: { stacks: [', 'x-skein: {}\nv: [./stacks:/a, stacks:/b']) {
+    await write('compose.yaml', text);
+    assert.match((await config()).stdout, /name: other/);
+  }
+  await write('compose.yaml', composeFile({ more: 'broken: [' }));
+  await assert.rejects(config(), /compose.yaml is invalid/);
+});
+
+test("[MNG234] doctor --production reads the cluster of the shell's stack", async (t) => {
+  const { write } = await enter(t);
+  await write('staging.yaml', 'x-skein: { context: no-such-context }');
+  using _ = choose('shop-staging');
+  assert.match((await tryRun(SKEIN, 'doctor', '--production')).stderr, /no-such-context/);
+});
+
 test('[ENV27] variables are stored only for a stack that the list or the cluster has', async (t) => {
   const { run, write } = await enter(t);
   const set = (stack: string, name = 'A') =>
