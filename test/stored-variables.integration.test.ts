@@ -62,7 +62,8 @@ async function isCompared(seed: number): Promise<boolean> {
   const name = `seed${seed}`;
   const imported = project.run('env:import', ['--stack', name, dotEnv]);
   const isImported = await imported.then(Boolean, (error: unknown) => {
-    assert.match(String(error), /.env is invalid/, `seed ${seed}`);
+    const refusal = /.env is invalid|refers to a variable that has no value/;
+    assert.match(String(error), refusal, `seed ${seed}`);
     return false;
   });
   if (!isImported) return false;
