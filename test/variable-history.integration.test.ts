@@ -160,7 +160,13 @@ const mayFail = ({ file, input }: Edit, error: string): boolean =>
   lacks(file, 'mayRequire') ||
   (/no earlier line sets/.test(error) &&
     /^(?:export )?(\w+)=(?:.|\n(?!(?:export )?\w+=))*\$\{?\1\b/m.test(input)) ||
-  (/cannot join/.test(error) && /^(?:export )?(\w+)=[^]*^(?:export )?\1=[^]*\$\{\1:/m.test(input));
+  (/which a later line changes/.test(error) &&
+    /^(?:export )?(\w+)=[^]*\$\{?\1\b[^]*^(?:export )?\1=/m.test(input)) ||
+  (/cannot join/.test(error) &&
+    /^(?:export )?(\w+)=[^]*^(?:export )?\1=[^]*\$\{\1:/m.test(input)) ||
+  // An earlier line's line break cannot become part of a default.
+  (/cannot join/.test(error) &&
+    /^(?:export )?(\w+)="[^]*^(?:export )?\1=[^]*\$\{\w+:?[-+].*\$\{?\1\b/m.test(input));
 
 const socket = await openControlSocket();
 const cluster = connect(socket.path);

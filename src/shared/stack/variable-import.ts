@@ -6,11 +6,11 @@ import { type Definition, isComposeSetting, VARIABLES_BYTES_MAX } from '../model
 import { SyntaxProblem } from '../spec/syntax/problem.ts';
 import { PROJECT_NAME } from './compose/project/project-name.ts';
 import type { Source } from './compose/project/project.ts';
-import { ConfigError } from './problems.ts';
+import { ConfigError, PROBLEMS_MAX } from './problems.ts';
 import { textOf } from './source/encoding.ts';
 import { eachSetting, rawVariablesOf, templateOf } from './source/env-file.ts';
 import { partsOf, type Reference } from './source/interpolation.ts';
-import type { Problem } from './source/tree.ts';
+import type { Problem, SourcePosition } from './source/tree.ts';
 
 export const IMPORT_FORMATS = ['env', 'raw', 'json'] as const;
 
@@ -61,9 +61,20 @@ const printed = (parts: readonly Part[]): string =>
 
 const isText = (part: Part): part is string => typeof part === 'string';
 
+const hasBrokenDefault = (part: Part): boolean =>
+  !isText(part) && printed(part.other).includes('\n');
+
+type Line = {
+  readonly name: string;
+  readonly template: string;
+  readonly place: SourcePosition;
+  /** The earlier lines that its references meant when it was read. */
+  readonly uses: ReadonlySet<Line>;
+};
+
 /** The variables of an env file, as templates. A later line replaces an earlier one. */
 class Templates {
-  readonly byName = new Map<string, string>();
+  readonly byName = new Map<string, Line>();
   readonly #file: string;
   #length = 0;
 
@@ -72,13 +83,30 @@ class Templates {
   }
 
   /** @throws SyntaxProblem */
-  define(name: string, template: string): void {
+  define(name: string, template: string, place: SourcePosition): void {
     const written = this.#parse(template);
-    const parts = this.#resolved(name, written);
+    const uses = new Set<Line>();
+    const parts = this.#resolved(name, written, uses);
     const result = deepEqual(parts, written) ? template : printed(parts);
-    // A default has no escape for a single brace.
-    if (result !== template && !deepEqual(parsed(result), parts)) throw this.#unclear(name);
-    this.byName.set(name, result);
+    // A default has no escape for a single brace, and Compose reads none that has a line break.
+    if (result !== template && (!deepEqual(parsed(result), parts) || parts.some(hasBrokenDefault)))
+      throw this.#unclear(name);
+    const last = this.byName.get(name);
+    const isRepeated = last?.template === result && last.uses.symmetricDifference(uses).size === 0;
+    if (!isRepeated) this.byName.set(name, { name, template: result, place, uses });
+  }
+
+  /**
+   * The lines that use a variable which a later line changes. Compose gives such a line the earlier value in its own
+   * files and the later one in `env_file: .env`, so either choice would change somebody's value.
+   */
+  ambiguities(): readonly Problem[] {
+    return [...this.byName.values()].flatMap(({ name, place, uses }) => {
+      const used = uses.values().find((line) => line !== this.byName.get(line.name))?.name;
+      if (used === undefined) return [];
+      const text = `${name} uses ${used}, which a later line changes; keep only one line for ${used}`;
+      return { ...place, text };
+    });
   }
 
   #parse(template: string): readonly Part[] {
@@ -89,18 +117,21 @@ class Templates {
   }
 
   /** Fills in the earlier lines that will not be stored: those of the name itself, and of Compose's settings. */
-  #resolved(owner: string, parts: readonly Part[]): readonly Part[] {
+  #resolved(owner: string, parts: readonly Part[], uses: Set<Line>): readonly Part[] {
     const resolve = (part: Part): Part | readonly Part[] => {
       if (isText(part)) return part;
       const { name, colon, sign } = part;
-      const other = (): readonly Part[] => this.#resolved(owner, part.other);
-      if (name !== owner && (!isComposeSetting(name) || name === PROJECT_NAME))
+      const other = (): readonly Part[] => this.#resolved(owner, part.other, uses);
+      const line = this.byName.get(name);
+      if (name !== owner && (!isComposeSetting(name) || name === PROJECT_NAME)) {
+        if (line !== undefined) uses.add(line);
         return { ...part, other: other() };
-      const template = this.byName.get(name);
-      const earlier = this.#parse(template ?? '');
+      }
+      for (const used of line?.uses ?? []) uses.add(used);
+      const earlier = this.#parse(line?.template ?? '');
       // Whether such a line is empty may change with any later edit.
       if (colon !== '' && earlier.length > 0 && !earlier.some(isText)) throw this.#unclear(owner);
-      const isThere = template !== undefined && (colon === '' || earlier.length > 0);
+      const isThere = line !== undefined && (colon === '' || earlier.length > 0);
       if (sign === '+') return isThere ? other() : [];
       if (isThere) return earlier;
       if (sign === '-') return other();
@@ -121,14 +152,15 @@ class Templates {
 function ofEnvFile(text: string, file: string): readonly Definition[] {
   const problems: Problem[] = [];
   const templates = new Templates(file);
-  eachSetting(text, { file, problems }, (setting) => {
+  eachSetting(text, { file, problems }, (setting, place) => {
     requireName(setting.name);
     const template = templateOf(setting, true);
-    if (template !== undefined) templates.define(setting.name, template);
+    if (template !== undefined) templates.define(setting.name, template, place);
     else if (!templates.byName.has(setting.name)) throw new SyntaxProblem(NO_VALUE);
   });
+  problems.push(...templates.ambiguities().slice(0, PROBLEMS_MAX));
   if (problems.length > 0) throw new ConfigError(problems);
-  return Array.from(templates.byName, ([name, template]) => {
+  return Array.from(templates.byName.values(), ({ name, template }) => {
     const parts = parsed(template);
     return parts.every(isText) ? { name, value: parts.join('') } : { name, value: '', template };
   });

@@ -131,8 +131,17 @@ test('[ENV6] a name that is not stored is taken from earlier lines', async (t) =
   const lines = 'COMPOSE_PROFILES=dev\nB=b\nA=$B\nA=${A}/$$/${COMPOSE_PROFILES}\nC=${C:-c}';
   await env('import', YES, lines);
   assert.equal((await env('export', [])).stdout, 'B=b\nA=${B}/$$/dev\nC=c\n');
-  for (const text of ['A=$B\nA=${A:-x}', 'A=}\nA=${D:-$A}'])
+  for (const text of ['A=$B\nA=${A:-x}', 'A=}\nA=${D:-$A}', 'A="\\n"\nA=${D:-$A}'])
     await assert.rejects(env('import', YES, text), /stdin:2:1: cannot join A with the earlier/);
+});
+
+test('[ENV28] an import is refused if a line uses a variable that a later line changes', async (t) => {
+  const { env, stored } = await open(t);
+  for (const text of ['A=1\nB=$A\nA=2', 'A=1\nB=${C:-$A}\nA=${A}2', 'A=1\nB=$A\nA=2\nB=${B}x'])
+    await assert.rejects(env('import', YES, text), /stdin:\d:1: B uses A, which a later line/);
+  await assert.rejects(env('import', YES, 'A=1\nB=$A\nC=$B\nA=2\nB=$A'), /:3:1: C uses B/);
+  await env('import', YES, 'A=1\nB=$A\nA=2\nB=$A\nC=$B\nA=2\nB=$A');
+  assert.deepEqual(stored(), { A: '2', B: '2', C: '2' });
 });
 
 const refuses = (change: Promise<unknown>, message: RegExp) =>
@@ -151,6 +160,7 @@ test('[ENV23] a change that breaks a reference is refused, without a part of a v
     ['PW=$PATH', /your shell is not read/],
     ['PW=hunter2$PW', /PW refers to a variable that no earlier line sets/],
     ['PW=a${hunter2', /no closing brace/],
+    ['A=1\rPW=hunter2\r', /stdin:1:4: its lines end with a lone CR/],
     ['A=1\nhunter2', /stdin:2:1: a line has no "="/],
     ['HOST=', /URL refers to a variable that has no value/],
     ['HOST=hunter2$URL', /the references of \w+ lead back to it/],
