@@ -4,6 +4,7 @@ import { adopt, reset, setMode } from '../../../src/main/workloads/volumes/opera
 import { volumeRecords } from '../../../src/main/workloads/volumes/stored.ts';
 import { GUARD_OPTION } from '../../../src/shared/model/data/volume-guard.ts';
 import { FACTS } from '../../../src/shared/model/nodes/facts.ts';
+import { NODE_MESSAGE } from '../../../src/shared/model/nodes/node-status.ts';
 import { NodeSpecAvailability } from '../../../src/shared/wire/gen/specs.ts';
 import {
   NodeDescription,
@@ -189,6 +190,19 @@ test('[VOL10] after its task was orphaned, a node gets a grace period to stop it
     home.running.map(({ task }) => task.id),
     [cluster.wanted('db')[0]?.id],
   );
+});
+
+test('[VOL10] no task waits for one that its node has stopped in order to leave', async () => {
+  const { cluster, pass, home, errorOf } = await withDb();
+  const [first] = cluster.wanted('db');
+  home.isCutOff = true;
+  home.containers.clear();
+  await pass(600);
+  const departed = { state: TaskState.ORPHANED, message: NODE_MESSAGE.departed };
+  await cluster.write((tx) => tx.tasks.patch(first!.id, departed));
+  home.isCutOff = false;
+  await pass(10);
+  assert.equal(errorOf(), '');
 });
 
 test('[VOL3] a start-first update runs beside the old task', async () => {

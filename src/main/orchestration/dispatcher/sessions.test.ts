@@ -278,6 +278,8 @@ test('[HBT4] a node that has left is DOWN at once, with all that was left of its
     [ORPHANED, COMPLETE, PENDING],
   );
   assert.equal(stateOf('ends'), COMPLETE);
+  const orphan = bench.store.view((view) => view.tasks.get(`t${TaskState.RUNNING}`)?.message);
+  assert.equal(orphan, NODE_MESSAGE.departed);
   await assert.rejects(bench.beat(sessionId), status(Code.NOT_FOUND, 'node not registered'));
   await bench.register();
   assert.equal(bench.node().state, READY);

@@ -279,7 +279,7 @@ export class Nodes implements Controller {
   }
 
   /** Marks a node's tasks ORPHANED, because it will never report their final states. */
-  *#orphan(nodeId: string): Generator<Write, void, void> {
+  *#orphan(nodeId: string, why?: { readonly message: string }): Generator<Write, void, void> {
     for (;;) {
       const left = this.#leading.store.head((view) =>
         view.tasks
@@ -290,7 +290,7 @@ export class Nodes implements Controller {
       );
       if (left.length === 0) return;
       yield (tx) => {
-        for (const id of left) tx.tasks.patch(id, { state: TaskState.ORPHANED });
+        for (const id of left) tx.tasks.patch(id, { state: TaskState.ORPHANED, ...why });
       };
     }
   }
@@ -364,7 +364,7 @@ export class Nodes implements Controller {
     await reported;
     if (this.isHere(nodeId)) return;
     await store.update((tx) => setStatus(tx, nodeId, DOWN, NODE_MESSAGE.departed));
-    for (const write of this.#orphan(nodeId)) {
+    for (const write of this.#orphan(nodeId, { message: NODE_MESSAGE.departed })) {
       // A node that has restarted may have new tasks, and reports the old ones itself.
       if (this.isHere(nodeId)) return;
       await store.update(write);

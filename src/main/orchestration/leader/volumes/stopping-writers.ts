@@ -4,6 +4,7 @@ import {
   possibleDataUses,
   writesSharableData,
 } from '../../../../shared/model/data/data.ts';
+import { NODE_MESSAGE } from '../../../../shared/model/nodes/node-status.ts';
 import { UNFIT_MESSAGE } from '../../../../shared/model/tasks/unfit.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
 import type { Change, Store } from '../../../cluster/store/transaction.ts';
@@ -13,9 +14,13 @@ import { nodesOfMachine } from '../../../workloads/volumes/machines.ts';
 import { isRun, SHARES_VOLUMES_LABEL } from '../../../../shared/model/services/runs.ts';
 import { hasEnded, isWanted } from '../../../../shared/model/states.ts';
 
-/** Whether the leader wrote its end. Its node then never reports when the container has stopped. */
+/**
+ * Whether the leader wrote its end. Its node then never reports when the container has stopped.
+ * A node reports its departure only after it has removed all of its tasks, so their end is known.
+ */
 export const isPresumedEnded = ({ state, message }: TaskRow): boolean =>
-  state === TaskState.ORPHANED || (state === TaskState.REJECTED && message === UNFIT_MESSAGE);
+  (state === TaskState.ORPHANED && message !== NODE_MESSAGE.departed) ||
+  (state === TaskState.REJECTED && message === UNFIT_MESSAGE);
 
 export const mayRun = (row: TaskRow): boolean => row.state >= TaskState.ASSIGNED && !hasEnded(row);
 
