@@ -16,6 +16,7 @@ import { checkChange, textsOf, warningsAmong } from '../../../shared/client/cons
 import { allVolumes } from '../../../shared/client/data-notes.ts';
 import { Replacements } from '../rollout/replacements.ts';
 import { confirm } from '../confirm.ts';
+import { requireRole } from '../require-role.ts';
 
 export type DrainOptions = WaitFlags & {
   readonly nodeId: string;
@@ -47,6 +48,7 @@ export async function checkDrain(
   nodeId: string,
   leaveVolumes = false,
 ): Promise<DrainCheck> {
+  await requireRole(cluster, 'operator', 'drain a node');
   const volumes = await allVolumes(cluster);
   const found = (await checkChange(cluster, { drain: { nodeId, leaveVolumes } })).map((each) => ({
     ...each,

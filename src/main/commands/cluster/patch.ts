@@ -15,6 +15,7 @@ import { hasSameEffects } from '../../cli/hosts/patch/plan.ts';
 import { findHosts, makePlan } from '../../cli/hosts/patch/prepare.ts';
 import { runPatch } from '../../cli/hosts/patch/run.ts';
 import { skipFlag } from '../../cli/hosts/survey.ts';
+import { requireRole } from '../../cli/require-role.ts';
 import { timeoutMsOf } from '../../cli/rollout/wait.ts';
 import { singleLine } from '../../cli/terminal/terminal-text.ts';
 
@@ -64,6 +65,7 @@ export class ClusterPatchCommand extends ClientCommand {
       report,
     };
     await withCluster(flags.socket, async (cluster) => {
+      if (!flags['dry-run']) await requireRole(cluster, 'admin', 'patch the cluster');
       const hosts = await findHosts(cluster, options);
       const shown = await makePlan(cluster, hosts, options);
       this.terminal.out(planText(shown, hosts.skipped, this.terminal.columns));

@@ -9,9 +9,12 @@ import { CommandError, ExitCode } from '../../cli/command-error.ts';
 import { flagMap } from '../../cli/flags/flag-map.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { findNode } from '../../../shared/client/lookup.ts';
+import { activateNode, drainNode, pauseNode } from '../../../shared/client/operator.ts';
 import { availabilityOf } from '../../cli/flags/availability.ts';
 import { publicAddrChange, publicAddrFlag } from '../../cli/flags/address-flags.ts';
 import { checkDrain, refuseDrain } from '../../cli/volume/drain.ts';
+
+const SET_AVAILABILITY = { active: activateNode, pause: pauseNode, drain: drainNode };
 
 const many = (description: string) =>
   Flags.string({ description, multiple: true, multipleNonGreedy: true });
@@ -25,12 +28,12 @@ export class NodeUpdateCommand extends ClientCommand {
 
   static override args = { node: argument('Host name or ID of the node') };
   static override flags = {
-    availability: Flags.string({
+    availability: Flags.option({
       description:
         'Node availability: active accepts tasks, pause accepts no new tasks, drain moves its ' +
         'tasks to other nodes',
-      options: ['active', 'pause', 'drain'],
-    }),
+      options: ['active', 'pause', 'drain'] as const,
+    })(),
     role: Flags.string({ description: 'Role of the node', options: ['worker', 'manager'] }),
     'label-add': many('Add or update a node label, e.g. zone=north'),
     'label-rm': many('Remove a node label by its key'),
@@ -81,6 +84,12 @@ export class NodeUpdateCommand extends ClientCommand {
           this.terminal.err(notes);
         }
         if (deepEqual(wanted, spec)) this.terminal.err(`No change for node ${args.node}\n`);
+        // An operator may change the availability, and nothing else.
+        else if (
+          flags.availability &&
+          deepEqual({ ...wanted, availability: spec.availability }, spec)
+        )
+          await SET_AVAILABILITY[flags.availability](cluster, id);
         else await control.UpdateNode({ nodeId: id, nodeVersion: meta.version, spec: wanted });
         this.print(id);
       }),

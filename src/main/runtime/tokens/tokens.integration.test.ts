@@ -7,13 +7,16 @@ import { Config } from '@oclif/core';
 import { HttpApi, startWithConsole } from '../../../../test/support/http-api.ts';
 import { Nodes, TIMEOUT_MS } from '../../../../test/support/nodes.ts';
 import { until } from '../../../../test/support/until.ts';
+import { NodeSpecAvailability } from '../../../shared/wire/gen/specs.ts';
 import { NodeRole } from '../../../shared/wire/gen/types.ts';
 import { Code, connect, createToken, listTokens, removeToken, RpcError } from '../../api.ts';
 import type { TokenOptions } from '../../api.ts';
 import { FakeTerminal } from '../../cli/testing/control-socket.ts';
+import { Channel } from '../../cluster/rpc/client.ts';
 import { COMMANDS } from '../../commands/index.ts';
 import { realEnv } from '../../env.ts';
 
+const { ACTIVE, PAUSE, DRAIN } = NodeSpecAvailability;
 const PRIVATE = 'hunter2';
 const LEAKS = new RegExp(`${PRIVATE}|${btoa(PRIVATE).slice(0, 8)}|SWMTKN`);
 
@@ -291,6 +294,48 @@ test('tokens, on a follower', async (t) => {
     const created = lines.find((line) => line.includes('"action":"create"')) ?? '';
     assert.deepEqual(JSON.parse(created).by, { kind: 'token', name: 'root', manager: 'b' });
   });
+
+  await t.test(
+    'the commands do what the manual promises a role, and name the role that is missing',
+    async () => {
+      const config = await Config.load(join(import.meta.dirname, '../../../..'));
+      using channel = new Channel({ to: 'socket', path: nodes.socket('a') });
+      await createToken(cluster, { name: 'deployer', role: 'deployer', stack: 'shop' });
+      async function as(name: string) {
+        const paths = channel.service('TokenSockets').Open({ name });
+        const first = await paths[Symbol.asyncIterator]().next();
+        const socket = first.done === true ? assert.fail() : first.value.path;
+        return async (id: keyof typeof COMMANDS, words: string): Promise<unknown> => {
+          const Command = await COMMANDS[id]();
+          const command = new Command(['--socket', socket, ...words.split(' ')], config);
+          return Object.assign(command, { terminal: new FakeTerminal() }).run();
+        };
+      }
+      const asOperator = await as('operator');
+      const { nodeId } = (await cluster.operations.Status({})).manager;
+      for (const [id, words, availability] of [
+        ['node:update', '--availability pause', PAUSE],
+        ['node:update', '--availability drain', DRAIN],
+        ['node:update', '--availability active', ACTIVE],
+        ['node:drain', '--yes --detach', DRAIN],
+        ['node:update', '--availability active', ACTIVE],
+      ] as const) {
+        await asOperator(id, `${words} ${nodeId}`);
+        const { node } = await cluster.control.GetNode({ nodeId });
+        assert.equal(node?.spec.availability, availability, words);
+      }
+      await assert.rejects(
+        asOperator('node:update', `--availability pause --label-add a=b ${nodeId}`),
+        /needs the role admin/,
+      );
+      await assert.rejects(asOperator('cluster:patch', '--yes'), /cannot patch .* the role admin/);
+      for (const name of ['viewer', 'deployer'])
+        await assert.rejects(
+          (await as(name))('node:drain', nodeId),
+          /cannot drain .* role operator/,
+        );
+    },
+  );
 
   await t.test('[TOK5] removal and expiry end idle streams', async () => {
     const ends = {
