@@ -5,6 +5,8 @@ import { beginDrain } from '../../../src/main/workloads/volumes/moves/begin.ts';
 import { keptAddressesOf } from '../../../src/main/workloads/volumes/node-data/kept-addresses.ts';
 import { updatePolicy } from '../../../src/main/workloads/volumes/stored.ts';
 import { effectFindings } from '../../../src/shared/client/consequences/drain-effects.ts';
+import { SCHEDULE_LABEL } from '../../../src/shared/model/services/schedule.ts';
+import { stoppedSpec } from '../../../src/shared/model/stopped.ts';
 import { GetDrainEffectsRequest, TaskFate } from '../../../src/shared/wire/gen/consequences.ts';
 import { Network } from '../../../src/shared/wire/gen/objects.ts';
 import { NodeSpecAvailability, ServiceSpec } from '../../../src/shared/wire/gen/specs.ts';
@@ -35,6 +37,7 @@ const HOST_PORT = {
 type Request = Init<GetDrainEffectsRequest>;
 type Extra = Options & {
   readonly task?: Init<ServiceSpec['task']>;
+  readonly mode?: Init<ServiceSpec>['mode'];
   readonly endpoint?: Init<ServiceSpec>['endpoint'];
 };
 
@@ -63,9 +66,14 @@ async function open(services: Readonly<Record<string, Extra>>, seed = 1n) {
     }
     updatePolicy(tx, 'pinned', { mode: VolumeMode.PINNED }, cluster.env.newId);
   });
-  for (const [name, { task, endpoint, ...options }] of Object.entries(services)) {
+  for (const [name, { task, endpoint, mode, ...options }] of Object.entries(services)) {
     const base = specOf(name, options.volume === undefined ? { mounts: [], ...options } : options);
-    const spec = ServiceSpec.create({ ...base, endpoint, task: { ...base.task, ...task } });
+    const spec = ServiceSpec.create({
+      ...base,
+      ...(mode && { mode }),
+      endpoint,
+      task: { ...base.task, ...task },
+    });
     await cluster.during(cluster.stage.leader().control.ask('operator', 'CreateService', { spec }));
   }
   await cluster.pass(20);
@@ -185,7 +193,7 @@ test('[DRN1] a volume that cannot be copied waits, and the loss of a host moves 
   await cluster.pass(10);
   assert.match(
     (await ask()).services[0]?.cause ?? '',
-    /^volume data cannot move: node n2 has no rsync/,
+    /^volume data cannot move: node n2 has no rsync.* \(also node n3\)$/,
   );
 });
 
@@ -200,6 +208,45 @@ test('[DRN4] an outage needs consent, unless it is for data that the user leaves
       ({ dangerous, service }) => (dangerous ? service : []),
     );
   assert.deepEqual([await dangers(false), await dangers(true)], [['bound', 'stays'], ['bound']]);
+});
+
+test('[DRN5] an idle service is named if the node is its only place, and needs no consent', async () => {
+  const nightly = {
+    mode: { case: 'replicatedJob', value: {} },
+    serviceLabels: { [SCHEDULE_LABEL]: '0 3 29 2 *' },
+  } as const;
+  const { cluster, ask, drain } = await open({
+    bound: { ...nightly, constraints: ['node.id==n1'] },
+    elsewhere: { ...nightly, constraints: ['node.id==n2'] },
+    free: nightly,
+    nowhere: { ...nightly, constraints: ['node.id==none'] },
+    follows: { volume: 'data' },
+    stays: { volume: 'pinned' },
+    lone: { replicas: 'global', constraints: ['node.id==n1'] },
+  });
+  await cluster.write((tx) => {
+    for (const name of ['follows', 'stays', 'lone']) {
+      const service = tx.services.byName(name) ?? assert.fail();
+      tx.services.update({ ...service, spec: stoppedSpec(service.spec) });
+    }
+  });
+  await cluster.pass(20);
+  const findings = async (request?: Request) =>
+    effectFindings(await ask(request), 'n1', false).map(({ text, dangerous }) => [text, dangerous]);
+  const until = 'until node n1 is active again';
+  const constrained = `${until}: no other active node meets its constraints (node.id==n1)`;
+  const expected = [
+    [`job bound cannot run ${constrained}`, false],
+    [`service lone cannot start ${constrained}`, false],
+    [`service stays cannot start ${until}: volume pinned is on this node (mode pinned)`, false],
+  ];
+  assert.deepEqual(await findings(), expected);
+  assert.deepEqual(
+    (await ask({ isLost: true })).services.map(({ service }) => service),
+    ['bound', 'follows', 'lone', 'stays'],
+  );
+  await drain();
+  assert.deepEqual(await findings(), expected);
 });
 
 test('[PAT20] a task waits for its address only during a patch', async () => {

@@ -13,8 +13,16 @@ export function endText({ service, isJob, cause }: ServiceEffect, subject: strin
   );
 }
 
-export const waitText = ({ service, isDown, cause }: ServiceEffect, hostname: string): string =>
-  `${isDown ? '' : 'a task of '}service ${service} stops and waits until node ${hostname} is active again: ${cause}`;
+/** The effect is about the next task of a service that has none now. */
+export const isIdle = ({ taskIds }: ServiceEffect): boolean => taskIds.length === 0;
+
+export function waitText(effect: ServiceEffect, hostname: string): string {
+  const { service, isDown, isJob, cause } = effect;
+  const what = isIdle(effect)
+    ? `${isJob ? 'job' : 'service'} ${service} cannot ${isJob ? 'run' : 'start'}`
+    : `${isDown ? '' : 'a task of '}service ${service} stops and waits`;
+  return `${what} until node ${hostname} is active again: ${cause}`;
+}
 
 const NOTE = { severity: 'note', service: '', data: '', dangerous: false } as const;
 

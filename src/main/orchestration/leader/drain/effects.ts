@@ -1,4 +1,4 @@
-/** Takes a node out in a dry run, and says what becomes of each of its tasks (DRN1 to DRN3). */
+/** Takes a node out in a dry run, and says what becomes of each of its tasks (DRN1 to DRN3, DRN5). */
 import { ONE_OFF } from '../../../../shared/client/consequences/drain-effects.ts';
 import { isSticky, modeName } from '../../../../shared/model/data/volumes.ts';
 import { NODE_MESSAGE } from '../../../../shared/model/nodes/node-status.ts';
@@ -30,6 +30,7 @@ import { volumeRecords } from '../../../workloads/volumes/stored.ts';
 import { restartOf } from '../services/core/restart.ts';
 import { rulesOf } from '../services/core/rules.ts';
 import { volumesOn } from '../volume-moves/choose.ts';
+import { createNextTasks } from './next-tasks.ts';
 import { type DryRun, Placer, type Wait } from './placer.ts';
 import { routeAmong, standbyMoves, tasksMovingWith } from './standby-moves.ts';
 
@@ -62,14 +63,18 @@ function finishMoves(tx: Transaction): void {
   }
 }
 
+/** Makes the node ready and active, and the only target. */
+function placerOn(run: DryRun, node: Node): Placer {
+  setNode(run.tx, node, NodeStatusState.READY);
+  return new Placer(run, node, [run.tx.nodes.get(node.id) ?? node]);
+}
+
 /** Gives a drained node the tasks that wait for it. */
 function undoDrain(run: DryRun, node: Node): void {
-  const { tx } = run;
-  setNode(tx, node, NodeStatusState.READY);
-  const pending = tx.tasks
+  const pending = run.tx.tasks
     .byState(TaskState.PENDING)
     .filter((row) => isLive(row) && row.nodeId === '');
-  new Placer(run, node, [tx.nodes.get(node.id) ?? node]).placeAll(pending);
+  placerOn(run, node).placeAll(pending);
 }
 
 function leavingTasks(view: View, node: Node, nodes: readonly Node[]): readonly Leaving[] {
@@ -118,7 +123,7 @@ function moveVolumes(
 }
 
 /** A pin's own text is for a task that waits already, and has advice on recovery. */
-function volumeWait(view: View, { volumes }: Leaving): Wait | undefined {
+function volumeWait(view: View, { volumes }: Pick<Leaving, 'volumes'>): Wait | undefined {
   const [record] = volumes.flatMap(({ id, value }) => {
     const now = volumeOf(view, id).value;
     return now.home?.nodeId === value.home?.nodeId ? now : [];
@@ -177,6 +182,34 @@ function effectsOf(
   return [...effects.values()];
 }
 
+/** The idle services that the node could run, and no other. This makes the node active again, so it comes last. */
+function idleEffects(
+  run: DryRun,
+  node: Node,
+  placer: Placer,
+  ofTasks: readonly ServiceEffect[],
+): readonly ServiceEffect[] {
+  const { tx } = run;
+  const ending = new Set(ofTasks.flatMap(({ fate, taskIds }) => (fate === ENDS ? taskIds : [])));
+  const waiting = createNextTasks(run, node.id, ending).flatMap((task) => {
+    const wait = placer.waitOf(task.row);
+    return wait === undefined ? [] : { ...task, wait: volumeWait(tx, task) ?? wait };
+  });
+  if (waiting.length === 0) return [];
+  const returned = placerOn(run, tx.nodes.get(node.id) ?? node);
+  return waiting
+    .filter(({ row }) => returned.waitOf(row) === undefined)
+    .map(({ service, volumes, wait }) => ({
+      fate: WAITS,
+      ...wait,
+      service: service.spec.annotations.name,
+      isDown: false,
+      isJob: rulesOf(service).isJob,
+      volumeIds: volumes.map(({ id }) => id),
+      taskIds: [],
+    }));
+}
+
 /** Writes to the run's transaction, which must be discarded. */
 export function drainEffects(run: DryRun, request: GetDrainEffectsRequest): DrainEffects {
   const { tx, env } = run;
@@ -205,8 +238,11 @@ export function drainEffects(run: DryRun, request: GetDrainEffectsRequest): Drai
   };
   for (const id of moveVolumes(run, node, place)) unplaced.delete(id);
   const waits = place([...unplaced.values()]);
-  const services = [...Map.groupBy(tasks, ({ service }) => service).values()]
-    .flatMap((own) => effectsOf(tx, own, waits))
-    .toSorted((a, b) => a.service.localeCompare(b.service));
+  const ofTasks = [...Map.groupBy(tasks, ({ service }) => service).values()].flatMap((own) =>
+    effectsOf(tx, own, waits),
+  );
+  const services = [...ofTasks, ...idleEffects(run, node, placer, ofTasks)].toSorted((a, b) =>
+    a.service.localeCompare(b.service),
+  );
   return { services, moves };
 }

@@ -40,7 +40,7 @@ export class Placer {
   placeAll(rows: readonly TaskRow[]): ReadonlyMap<string, Wait> {
     const waits = new Map<string, Wait>();
     for (const row of rows) {
-      const wait = this.#place(row);
+      const wait = this.#place(row, true);
       if (wait !== undefined) waits.set(row.id, wait);
     }
     return waits.size === rows.length
@@ -48,7 +48,12 @@ export class Placer {
       : this.placeAll(rows.filter(({ id }) => waits.has(id)));
   }
 
-  #place(row: TaskRow): Wait | undefined {
+  /** Why the task would wait. It takes no room from others. */
+  waitOf(row: TaskRow): Wait | undefined {
+    return this.#place(row, false);
+  }
+
+  #place(row: TaskRow, assigns: boolean): Wait | undefined {
     const { tx, inventory, paths } = this.#run;
     const { problem, homes, lead } = taskPinOf(tx, row, inventory, { paths });
     if (problem !== '') return { cause: problem, isTied: true };
@@ -66,6 +71,7 @@ export class Placer {
       .filter(({ refusal }) => refusal === undefined)
       .toSorted((a, b) => compareRanks(a.rank, b.rank));
     if (best !== undefined) {
+      if (!assigns) return undefined;
       spread.move(from, best.host);
       tx.tasks.patch(row.id, { nodeId: best.host.id, state: TaskState.ASSIGNED });
       return undefined;
