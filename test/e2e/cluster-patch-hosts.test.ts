@@ -77,14 +77,17 @@ test('cluster patch keeps the site up on two servers with faults', OPTIONS, asyn
     for (const server of servers) await server.sh(publishScript('example', 2, BREAK_RUNC));
     const output = await patch(1, worker);
     assert.match(output, /apt keeps back held on manager/);
-    assert.match(output, /cannot start a test container on worker after[^]*worker stays drained/);
+    assert.match(
+      output,
+      /cannot start a test container on worker after[^]*worker stays drained, because it cannot start a container/,
+    );
     assert.deepEqual(await versions(), ['installed 1', 'installed 2']);
     await until('the patch is a problem', WAIT_MS, async () =>
       (await laptop.try('./skein', 'problems')).stdout.includes('skein cluster patch'),
     );
   });
 
-  await t.test('[PAT12] a server that a service needs is given back', async () => {
+  await t.test('[PAT12] a server that works is given back', async () => {
     await worker.sh(publishScript('example', 3, REPAIR_RUNC));
     await manager.sh(publishScript('example', 3, 'echo no boot device; exit 1'));
     assert.match(await patch(1, worker), /no boot device[^]*manager is no longer drained/);

@@ -1,5 +1,6 @@
 /** What must hold during and after a patch. The checks look at containers and disks, and use none of the command's rules. */
 import assert from 'node:assert/strict';
+import type { Step } from '../../../src/main/cli/hosts/patch/plan.ts';
 import { NodeSpecAvailability } from '../../../src/shared/wire/gen/specs.ts';
 import type { ShownPlan } from './command.ts';
 import { MEMORY_GIB } from './layout.ts';
@@ -71,8 +72,14 @@ export class Invariants {
       if (server.runs(name) && life === 'not restarted') this.#ending.add(name);
   }
 
-  /** The second invariant. */
+  /** The second invariant. A server that can run nothing must also attract no task, and cause no failover. */
   checkEnd(): void {
+    const turn = this.#turn;
+    if (turn?.machine.reboots === 1 && this.#step()?.drains && !this.#lost.has(turn))
+      assert.ok(
+        (turn.isUp && turn.engine.rejection === '') || this.#site.availabilityOf(turn) === DRAIN,
+        `given back: the command has ended, and ${turn.id} can run nothing`,
+      );
     for (const name of this.#down()) {
       const able = this.#site.servers.find((server) => this.#couldRun(server, name));
       assert.ok(!able, `left down: the command has ended, and ${able?.id} could run ${name}`);
@@ -135,9 +142,13 @@ export class Invariants {
     }
   }
 
+  #step(): Step | undefined {
+    return this.#plan?.steps.find(({ node }) => node.id === this.#turn?.id);
+  }
+
   /** The first invariant: for how long the plan lets a service be down in the current turn. */
   #plannedMs(name: string): number {
-    const step = this.#plan?.steps.find(({ node }) => node.id === this.#turn?.id);
+    const step = this.#step();
     if (this.#plan === undefined || step === undefined) return 0;
     const row = this.#plan.text.split('\n').find((line) => line.startsWith(`${step.node.id} `));
     if (step.waiting.includes(name) && row?.includes(name)) return Infinity;

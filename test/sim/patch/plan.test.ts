@@ -66,9 +66,10 @@ test('[PAT1] a server is due for an upgrade, for a change since its boot, or for
   );
 });
 
-test('[PAT2] servers with data come last, and after their standby where that is possible', async () => {
+test('[PAT2] servers with data or with tasks that wait come last, and after their standby where that is possible', async () => {
   for (const [stacks, expected] of [
     [{}, ['n2', 'n3', 'n1']],
+    [{ a: { services: { web: { notOn: ['n1', 'n3'] } } } }, ['n3', 'n1', 'n2 a_web']],
     [{ a: database('n2', 'n1') }, ['n3', 'n1', 'n2 a_data>n1']],
     [
       { a: database('n2', 'n3'), b: database('n3', 'n1'), c: database('n1') },

@@ -5,7 +5,7 @@ import { NodeSpecAvailability } from '../../../src/shared/wire/gen/specs.ts';
 import { longTest, RUNS_LONG } from '../../support/long.ts';
 import { patch } from './command.ts';
 import { Invariants } from './invariants.ts';
-import { database, DUE, type Layout } from './layout.ts';
+import { CURRENT, database, DUE, type Layout } from './layout.ts';
 import type { Caller } from './machine.ts';
 import { Site } from './site.ts';
 import { Attempt, type Trouble } from './trouble.ts';
@@ -111,6 +111,40 @@ for (const [fault, message, exitCode, drained] of RUNS_LONG ? FAILURES : FAILURE
     attempt.repair();
     await site.cluster.pass(15);
     assert.equal(await new Attempt(site, invariants).run(), 'patched');
+    invariants.checkPatched();
+  });
+}
+
+const NEEDED: Layout = {
+  servers: [CURRENT, DUE, CURRENT],
+  stacks: {
+    a: { ...database('n2', 'n3'), volumes: { data: { failover: 'auto' } } },
+    b: { services: { edge: { address: 'host port' } }, home: 'n2' },
+  },
+};
+
+for (const [fault, cause] of [
+  [
+    'engine',
+    /because it cannot start a container\.\nThese services wait for it: a_db, b_edge\nAfter/,
+  ],
+  [
+    'boot',
+    /because its node does not respond\.\n.*: a_db, b_edge\n.*skein volume failover a_data\n/,
+  ],
+] as const) {
+  test(`[PAT12][PAT15] after a failed ${fault} the server stays drained although services wait, until the next run`, async () => {
+    using site = await new Site(NEEDED).open();
+    const invariants = new Invariants(site);
+    const attempt = new Attempt(site, invariants, { fault });
+    await attempt.run({ leavesVolumes: true });
+    await site.cluster.pass(120);
+    invariants.checkEnd();
+    assert.match(attempt.error?.message ?? '', cause);
+    assert.deepEqual([site.homeOf('a_data'), site.cluster.where('b_edge')], ['n2', []]);
+    attempt.repair();
+    await site.cluster.pass(15);
+    assert.match((await patch(site)).join('\n'), /^b_edge was down for at least \d+s\.$/m);
     invariants.checkPatched();
   });
 }

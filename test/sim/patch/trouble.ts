@@ -64,13 +64,8 @@ export class Attempt {
     this.#trouble = trouble;
     const hosts = new Map(site.services.keys().map((name) => [name, site.cluster.where(name)]));
     site.crashes = (name, { id }) => !hosts.get(name)?.includes(id) && this.#strikes('start');
-    for (const server of site.servers) {
-      const { machine, runner } = server;
-      machine.fails = (fault) => {
-        if (!this.#strikes(fault)) return false;
-        if (fault === 'boot' || fault === 'engine') invariants.onLoss(server);
-        return true;
-      };
+    for (const { machine, runner } of site.servers) {
+      machine.fails = (fault) => this.#strikes(fault);
       runner.failure = ({ work }) =>
         work?.case === 'receive' && work.value.kind === TransferKind.FINAL && this.#strikes('move')
           ? 'the disk is full'

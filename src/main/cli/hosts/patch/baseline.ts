@@ -92,11 +92,19 @@ export const whyServicesWorse = (baseline: Baseline, state: State): string | und
     .map((each) => whyShort(each) ?? whyUnanswered(each))
     .find(Boolean);
 
-/** Names a service that has lost tasks. A global service wants no task on a drained node, but may have had no other. */
+/** A global service wants no task on a drained node, but may have had no other. */
+const whyLacking = ({ before, now }: Expected): string | undefined =>
+  whyShort({ before, now: { ...now, wanted: now.wanted || 1 } });
+
+/** Names a service that has lost tasks. */
 export const whyMissed = (baseline: Baseline, state: State): string | undefined =>
+  expectedOf(baseline, state).map(whyLacking).find(Boolean);
+
+/** The names of all those services. */
+export const missedServices = (baseline: Baseline, state: State): readonly string[] =>
   expectedOf(baseline, state)
-    .map(({ before, now }) => whyShort({ before, now: { ...now, wanted: now.wanted || 1 } }))
-    .find(Boolean);
+    .flatMap((each) => (whyLacking(each) === undefined ? [] : each.now.name))
+    .toSorted();
 
 export function whyNodeWorse(
   ports: readonly Port[],

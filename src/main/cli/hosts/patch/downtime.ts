@@ -12,6 +12,14 @@ export class Downtime {
   /** Both are by the service's name. */
   readonly #sinceMs = new Map<string, number>();
   readonly #endedMs = new Map<string, number>();
+  /** The services whose outage began before this run. */
+  #inherited: ReadonlySet<string> = new Set();
+
+  /** @param baseline that of an earlier run, which this one continues */
+  resume(baseline: Baseline, state: State, nowMs: number): void {
+    this.observe(baseline, state, nowMs);
+    this.#inherited = new Set(this.#sinceMs.keys());
+  }
 
   /** @param lostNodeId a node that is about to reboot, and whose tasks may be the last that the leader hears of */
   observe(baseline: Baseline, state: State, nowMs: number, lostNodeId?: string): void {
@@ -44,14 +52,16 @@ export class Downtime {
 
   /** A sentence for each service, the longest outage first. */
   lines(nowMs: number): readonly string[] {
+    const span = (name: string, ms: number): string =>
+      `${this.#inherited.has(name) ? 'at least ' : ''}${secondsText(ms)}`;
     return [
       ...Array.from(
         this.#sinceMs,
-        ([name, sinceMs]) => `${name} has been down for ${secondsText(nowMs - sinceMs)}.`,
+        ([name, sinceMs]) => `${name} has been down for ${span(name, nowMs - sinceMs)}.`,
       ),
       ...[...this.#endedMs]
         .toSorted(([, a], [, b]) => b - a)
-        .map(([name, ms]) => `${name} was down for ${secondsText(ms)}.`),
+        .map(([name, ms]) => `${name} was down for ${span(name, ms)}.`),
     ];
   }
 }

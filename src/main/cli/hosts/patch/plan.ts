@@ -1,5 +1,5 @@
 /** Which servers `cluster patch` reboots, in which order, and what becomes of their data (PAT1 to PAT4). Pure. */
-import { endText, waitText } from '../../../../shared/client/consequences/drain-effects.ts';
+import { endText, isIdle, waitText } from '../../../../shared/client/consequences/drain-effects.ts';
 import { nodeName, skeinCommand } from '../../../../shared/client/diagnosis/diagnosis.ts';
 import { isAvailable } from '../../../../shared/model/nodes/node-status.ts';
 import { isDrained } from '../../../../shared/model/states.ts';
@@ -136,7 +136,7 @@ function candidateOf(server: Server, situation: Situation): Candidate {
     ...ending.map((effect) => endText(effect, `patching ${nodeName(node)}`)),
   ];
   const namesOf = (list: typeof waiting): string[] => [
-    ...new Set(list.map(({ service }) => service)),
+    ...new Set(list.flatMap((effect) => (isIdle(effect) ? [] : effect.service))),
   ];
   return {
     step: { ...step, moves, waiting: namesOf(waiting), moving: namesOf(moving), warnings },
@@ -164,11 +164,14 @@ function obstaclesOf(step: Step, steps: readonly Step[], situation: Situation): 
   ].filter((cause) => cause !== undefined);
 }
 
+/** A bad package should first meet a server that no service needs. */
 function rank({ step, missedMoves }: Candidate): number {
   if (isUnfinished(step)) return isOut(step) ? -2 : -1;
   const { services, moves } = step.effects;
-  const hasData = moves.length > 0 || services.some(({ volumeIds }) => volumeIds.length > 0);
-  return hasData ? 1 + missedMoves : 0;
+  const isNeeded =
+    moves.length > 0 ||
+    services.some(({ fate, volumeIds }) => fate === TaskFate.WAITS || volumeIds.length > 0);
+  return isNeeded ? 1 + missedMoves : 0;
 }
 
 /** @param servers all that are not skipped */

@@ -7,6 +7,7 @@ import { requireFeature, requireOfSkeinManagers } from '../../../../shared/clien
 import { findNode } from '../../../../shared/client/lookup.ts';
 import { nodesInOrder } from '../../../../shared/client/text/node-text.ts';
 import { withAllTitles } from '../../../../shared/model/data/volume-titles.ts';
+import { LABELS } from '../../../../shared/model/labels/table.ts';
 import { isEngineNode } from '../../../../shared/model/nodes/engines.ts';
 import { isDrained } from '../../../../shared/model/states.ts';
 import type { Node } from '../../../../shared/wire/gen/objects.ts';
@@ -36,7 +37,7 @@ export type Hosts = {
   readonly skipped: readonly Node[];
 };
 
-/** An earlier run may be rebooting a drained node, so its host gets the time to return. */
+/** An earlier run may be rebooting a node that it has drained and marked, so its host gets the time to return. */
 async function idleHost(
   { clock }: Cluster,
   node: Node,
@@ -44,6 +45,7 @@ async function idleHost(
   { locator, report, timeoutMs }: PrepareOptions,
 ): Promise<PatchHost> {
   const deadlineMs = clock.nowMs() + timeoutMs;
+  const mayReboot = isDrained(node) && LABELS.patching.key in node.spec.annotations.labels;
   for (let tries = 0; ; tries += 1) {
     try {
       const host = hostAt(await addressOf(node, locator, report));
@@ -51,7 +53,7 @@ async function idleHost(
       return host;
     } catch (error) {
       const isKnown = error instanceof CommandError || error instanceof ClientError;
-      if (!isKnown || !isDrained(node) || clock.nowMs() > deadlineMs) throw error;
+      if (!isKnown || !mayReboot || clock.nowMs() > deadlineMs) throw error;
       if (tries === 0) report(node, `waiting, because it may be rebooting: ${error.message}`);
     }
     await clock.sleep(POLL_MS);

@@ -7,18 +7,19 @@ import {
   standbysOf,
 } from '../../../../shared/model/data/volume-moves.ts';
 import { volumeTitle } from '../../../../shared/model/data/volume-titles.ts';
-import { hasFailed, isDrained } from '../../../../shared/model/states.ts';
+import { hasFailed, isDrained, isReady } from '../../../../shared/model/states.ts';
 import { RpcError } from '../../../../shared/rpc/errors.ts';
 import type { Node, Task } from '../../../../shared/wire/gen/objects.ts';
 import { VolumeOperationKind } from '../../../../shared/wire/gen/volume_records.ts';
 import type { NamedVolume } from '../../../../shared/wire/gen/volumes.ts';
-import { asCommandError, CommandError } from '../../command-error.ts';
+import { asCommandError, CommandError, ExitCode } from '../../command-error.ts';
 import { whyQuorumNeeds } from '../../restart-quorum.ts';
 import type { Report } from '../survey.ts';
 import {
   type Baseline,
   baselineOf,
   drainObstacle,
+  missedServices,
   whyMissed,
   whyNodeWorse,
   whyServicesWorse,
@@ -91,6 +92,8 @@ class ServerPatch implements Disposable {
   #restore: Progress['restore'];
   /** The cluster's reports may be from before the reboot, so they do not end an outage. */
   #isRebooting = false;
+  /** A test container has failed. */
+  #isBroken = false;
   /** The ID of the volume whose move the command has asked for, until that has ended. */
   #moving: string | undefined;
   /** The server's tasks before it was taken out. */
@@ -343,8 +346,9 @@ class ServerPatch implements Disposable {
   async #requireContainers(when: string): Promise<void> {
     await this.#waits.poll(`${this.#name} does not respond`, async () => {
       const why = await this.#host.whyNoContainer();
-      if (why !== undefined)
-        throw new CommandError(`cannot start a test container on ${this.#name} ${when}: ${why}`);
+      if (why === undefined) return;
+      this.#isBroken = true;
+      throw new CommandError(`cannot start a test container on ${this.#name} ${when}: ${why}`);
     });
   }
 
@@ -365,20 +369,28 @@ class ServerPatch implements Disposable {
    * After a failure. Stopping has protected the other servers; a drain or a move that goes on would only prolong an
    * outage (PAT12). The note stays, so the next run begins here. Returns what the user needs to know.
    */
-  async giveBack(): Promise<readonly string[]> {
+  async giveBack({ exitCode }: CommandError): Promise<readonly string[]> {
     const baseline = this.#baseline;
     if (baseline === undefined || (this.#restore ?? this.#moving) === undefined) return [];
+    this.#report('stopping the run');
     const waits = this.#waits.within(PATIENCE_MS);
     const lines: string[] = [];
+    let kept: readonly string[] = [`${this.#name} stays drained.`];
     try {
-      const isIdle = await this.#becomesIdle(waits);
+      // The connection may have broken just as an installation or a reboot began, and that has not had its time yet.
+      const isIdle = await this.#becomesIdle(
+        exitCode === ExitCode.TIMEOUT ? waits.within(0) : this.#waits,
+      );
       // A host that does not respond cannot have been claimed either.
       const isTakenOver = await this.#host.isTakenOver().catch(unlessUnreachable);
       if (isTakenOver === true) return [];
       if (await this.#cancelMove(waits)) lines.push('The move was cancelled.');
-      if (this.#restore !== undefined && (await this.#isWanted(waits, baseline, isIdle))) {
-        await this.#endDrain(waits);
-        lines.push(`${this.#name} is no longer drained, and is still due.`);
+      if (this.#restore !== undefined) {
+        const verdict = await this.#whyKeptDrained(waits, baseline, isIdle);
+        if (verdict === undefined) {
+          await this.#endDrain(waits);
+          lines.push(`${this.#name} is no longer drained, and is still due.`);
+        } else kept = verdict;
       }
       if (isTakenOver === false && lines.length > 0) {
         await this.#host.renewClaim();
@@ -392,26 +404,57 @@ class ServerPatch implements Disposable {
     }
     if (this.#restore === undefined) return lines;
     const activate = skeinCommand('node', 'update', '--availability', 'active', this.#name);
-    return [...lines, `${this.#name} stays drained. To let it take tasks: ${activate}`];
+    return [
+      ...lines,
+      ...kept,
+      `After its repair, the next run ends the drain. To do so by hand: ${activate}`,
+    ];
   }
 
-  /** The run may have lost its connection just as an installation or a reboot began, and tasks should start after it. */
+  /** Also true if another run has taken over, whose jobs are not waited for. */
   #becomesIdle(waits: Waits): Promise<boolean> {
-    return waits.succeeds(async () => ((await this.#host.jobResult()) ? undefined : 'it is busy'));
+    return waits.succeeds(async () =>
+      (await this.#host.jobResult()) || (await this.#host.isTakenOver()) ? undefined : 'it is busy',
+    );
   }
 
-  /** Whether the server works, or a service has no other. */
-  async #isWanted(waits: Waits, baseline: Baseline, isIdle: boolean): Promise<boolean> {
-    let isMissed = false;
-    await waits.until('the cluster does not answer', (state) => {
-      isMissed = whyMissed(baseline, state) !== undefined;
-      return undefined;
-    });
-    if (isMissed || !isIdle) return isMissed;
-    return this.#host.whyNoContainer().then(
-      (why) => why === undefined,
-      (error: unknown) => unlessUnreachable(error) ?? false,
-    );
+  /**
+   * Undefined if the server works, or if it could not be tested and a service has no other. One that can run nothing
+   * helps no waiting task. As an active node it would attract new tasks, give up its addresses, and fail its volumes over.
+   */
+  async #whyKeptDrained(
+    waits: Waits,
+    baseline: Baseline,
+    isIdle: boolean,
+  ): Promise<readonly string[] | undefined> {
+    const { id } = this.#step.node;
+    const isUp = ({ nodes }: State): boolean =>
+      nodes.some((each) => each.id === id && isReady(each));
+    const isTested =
+      isIdle &&
+      (await waits.succeeds(async () => {
+        this.#isBroken ||= (await this.#host.whyNoContainer()) !== undefined;
+        return undefined;
+      }));
+    // A server that has just booted takes a moment to report.
+    if (isTested && !this.#isBroken)
+      await waits.succeeds(async () => (isUp(await this.#read()) ? undefined : 'it is not ready'));
+    const state = await waits.read('the cluster does not answer');
+    const missed = missedServices(baseline, state);
+    const kept = (cause: string): string[] => [
+      `${this.#name} stays drained, because ${cause}.`,
+      ...(missed.length > 0 ? [`These services wait for it: ${missed.join(', ')}`] : []),
+    ];
+    if (this.#isBroken) return kept('it cannot start a container');
+    if (isUp(state))
+      return isTested || missed.length > 0 ? undefined : kept('it could not be tested');
+    const failovers = state.volumes
+      .filter(({ nodeIds, record }) => nodeIds.includes(id) && record?.standbys.length)
+      .map(
+        ({ name }) =>
+          `Volume ${name} does not fail over by itself meanwhile. If the server is lost: ${skeinCommand('volume', 'failover', name)}`,
+      );
+    return [...kept('its node does not respond'), ...failovers];
   }
 
   async #cancelMove(waits: Waits): Promise<boolean> {
@@ -442,6 +485,8 @@ export async function runPatch(
   const effects = { downtime: new Downtime(), ended: new EndedTasks() };
   const result = () => [...effects.downtime.lines(control.clock.nowMs()), ...effects.ended.lines];
   let baseline = baselineOf(state);
+  const earlier = steps[0]?.progress?.baseline;
+  if (earlier !== undefined) effects.downtime.resume(earlier, state, control.clock.nowMs());
   for (const step of steps) {
     using server = new ServerPatch(control, options, effects, step);
     try {
@@ -454,7 +499,7 @@ export async function runPatch(
       if (known === undefined) throw error;
       const lines = [
         ...known.lines,
-        ...(await server.giveBack()),
+        ...(await server.giveBack(known)),
         ...result(),
         'The run has stopped. Correct the cause, and run "skein cluster patch" again to continue (docs/operate/patch.md)',
       ];

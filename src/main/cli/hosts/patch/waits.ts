@@ -1,4 +1,5 @@
 /** The waits of `cluster patch`. Calls and logins fail for a while when a server reboots, so a wait outlasts them. */
+import assert from 'node:assert/strict';
 import type { Clock } from '../../../../shared/client/cluster.ts';
 import { ClientError } from '../../../../shared/client/errors.ts';
 import { RpcError } from '../../../../shared/rpc/errors.ts';
@@ -72,6 +73,13 @@ export class Waits {
 
   until(failure: string, check: (state: State) => Why | Promise<Why>): Promise<void> {
     return this.poll(failure, async () => check(await this.#options.read()));
+  }
+
+  /** The first state that can be read. */
+  async read(failure: string): Promise<State> {
+    let state: State | undefined;
+    await this.until(failure, (each) => void (state = each));
+    return state ?? assert.fail('no state was read');
   }
 
   /** Needs two good states in a row, because the leader takes a moment to act on a change. */
