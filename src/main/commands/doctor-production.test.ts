@@ -283,6 +283,29 @@ test('a single worker is no outage and gets no second replica, unless a server n
   );
 });
 
+test("a service at its host's address gets no second replica, and a job on one host is a risk", async () => {
+  await using cluster = await openCluster();
+  await cluster.service('edge', '-p mode=host,published=8080,target=80', 'b');
+  const job = '--mode replicated-job --restart-condition none --label com.skein.schedule=@daily';
+  await cluster.type(`skein service create --name free ${job} busybox`);
+  await cluster.type(`skein service create --name tied ${job} --constraint node.id==c busybox`);
+  assert.deepEqual(
+    (await cluster.findings()).map(({ hosts, text, commands }) => [hosts, text, commands]),
+    [
+      [
+        ['b'],
+        'service edge starts on another host, but stays down at the address that its clients use',
+        undefined,
+      ],
+      [
+        ['c'],
+        'scheduled job tied cannot run: no other active node meets its constraints (node.id==c)',
+        undefined,
+      ],
+    ],
+  );
+});
+
 test('a service on one host gets the advice that fits it', async () => {
   await using cluster = await openCluster();
   await cluster.service('spread', '', 'a', 'b');

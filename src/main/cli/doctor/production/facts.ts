@@ -7,6 +7,7 @@ import { serviceConditions } from '../../../../shared/client/service-conditions.
 import { constraintTest } from '../../../../shared/model/placement/constraints.ts';
 import { isAvailable } from '../../../../shared/model/nodes/node-status.ts';
 import { isRun } from '../../../../shared/model/services/runs.ts';
+import { scheduleOf } from '../../../../shared/model/services/schedule.ts';
 import { isServing } from '../../../../shared/model/tasks/task-condition.ts';
 import { Code, unless } from '../../../../shared/rpc/errors.ts';
 import type { DrainEffects } from '../../../../shared/wire/gen/consequences.ts';
@@ -19,11 +20,18 @@ import {
 import { machineOf } from '../../../workloads/volumes/machines.ts';
 import { readRepeating } from './swarm-defaults.ts';
 
-/** Asks the leader about each host that has all the tasks of a service. */
-async function readLosses(cluster: Cluster, hosts: Hosts, services: Iterable<readonly Task[]>) {
+/** The IDs of the nodes that meet a scheduled job's constraints. It has no task between its runs. */
+const nodesOfJob = (nodes: readonly Node[], { spec }: Service): readonly string[] =>
+  nodes
+    .filter(isAvailable)
+    .filter(constraintTest(spec.task.placement?.constraints ?? []))
+    .map(({ id }) => id);
+
+/** Asks the leader about each host that has all the nodes of a service. */
+async function readLosses(cluster: Cluster, hosts: Hosts, services: Iterable<readonly string[]>) {
   const losses = new Map<string, DrainEffects | undefined>();
-  for (const tasks of services) {
-    const [nodeId = '', ...others] = tasks.map((task) => task.nodeId);
+  for (const [nodeId, ...others] of services) {
+    if (nodeId === undefined) continue;
     const [host = '', ...further] = hosts.of([nodeId, ...others]);
     if (further.length > 0 || losses.has(host)) continue;
     losses.set(
@@ -78,7 +86,10 @@ export async function readFacts(cluster: Cluster) {
     (task) => nodesById.has(task.nodeId) && isServing(task, nodesById.get(task.nodeId)),
   );
   const byService = Map.groupBy(running, ({ serviceId }) => serviceId);
-  const losses = await readLosses(cluster, hosts, byService.values());
+  const losses = await readLosses(cluster, hosts, [
+    ...byService.values().map((own) => own.map(({ nodeId }) => nodeId)),
+    ...services.filter(({ spec }) => scheduleOf(spec)).map((job) => nodesOfJob(nodes, job)),
+  ]);
   return {
     nowMs: cluster.clock.nowMs(),
     spec: clusters[0]?.spec,
@@ -86,8 +97,8 @@ export async function readFacts(cluster: Cluster) {
     networks,
     services: services.filter(({ spec }) => !isRun(spec.annotations)),
     runningOf: ({ id }: Service): readonly Task[] => byService.get(id) ?? [],
-    /** What the loss of a service's only host does. Undefined under a leader of version 0.7. */
-    lossOf: (host: string) => losses.get(host),
+    /** By host, what the loss of a service's only host does. Undefined under a leader of version 0.7. */
+    losses,
     /** Undefined if the manager cannot judge it. */
     conditionOf: ({ id }: Service) => conditions?.get(id),
     /** The IDs of services that Swarm's defaults have restarted after exit code 0. */

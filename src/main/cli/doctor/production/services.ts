@@ -10,6 +10,7 @@ import {
 import { DATA_LABEL, replicasShare, SHARED } from '../../../../shared/model/data/data-sharing.ts';
 import { BIND_LABEL, bindModeOf, protectionText } from '../../../../shared/model/data/node-data.ts';
 import { withDependencies } from '../../../../shared/model/depends-on.ts';
+import { networkDriver } from '../../../../shared/model/networks/networks.ts';
 import { declaresPort } from '../../../../shared/model/services/declared-ports.ts';
 import { isServer } from '../../../../shared/model/services/servers.ts';
 import { isStopped } from '../../../../shared/model/stopped.ts';
@@ -19,7 +20,10 @@ import { stackOf } from '../../../../shared/stack/labels.ts';
 import { TaskFate } from '../../../../shared/wire/gen/consequences.ts';
 import type { ServiceData } from '../../../../shared/wire/gen/mounts.ts';
 import type { Service } from '../../../../shared/wire/gen/objects.ts';
-import { RestartPolicyRestartCondition } from '../../../../shared/wire/gen/types.ts';
+import {
+  PortConfigPublishMode,
+  RestartPolicyRestartCondition,
+} from '../../../../shared/wire/gen/types.ts';
 import { VolumeMode } from '../../../../shared/wire/gen/volume_records.ts';
 import { startsFirst } from '../../../../shared/model/services/routed-updates.ts';
 import type { Facts } from './facts.ts';
@@ -73,7 +77,14 @@ export function secondHostFix(
   };
 }
 
-function spreadFix(service: Service, data: ServiceData | undefined): Fix {
+/** Whether its clients reach it at its own host's address. */
+const hasHostAddress = ({ networks }: Facts, { spec }: Service): boolean =>
+  spec.endpoint?.ports.some(({ publishMode }) => publishMode === PortConfigPublishMode.HOST) ||
+  spec.task.networks.some(({ target }) =>
+    networks.some((each) => each.id === target && networkDriver(each.spec) === 'host'),
+  );
+
+function spreadFix(facts: Facts, service: Service, data: ServiceData | undefined): Fix {
   const name = nameOf(service);
   const replicas = replicasOf(service);
   if (replicas === undefined)
@@ -88,6 +99,11 @@ function spreadFix(service: Service, data: ServiceData | undefined): Fix {
     };
   if (data !== undefined || uses.length > 0)
     return { advice: 'Run replicas on several hosts only if each can have its own data' };
+  if (hasHostAddress(facts, service))
+    return {
+      advice:
+        "Its clients know only this host's address. Give it a route, or a port that all nodes publish, and let the clients use several hosts",
+    };
   if (replicas > 1n) {
     const spread = startsFirst(service.spec) ? ['rebalance'] : ['service', 'restart'];
     return { commands: [skeinCommand(...spread, name)] };
@@ -132,7 +148,7 @@ function* ofTasks(facts: Facts, service: Service, data: ServiceData | undefined)
   );
   if (hosts.length > 1 || followsVolume) return;
   const lack = secondHostFix(facts, host, [service]);
-  const effects = facts.lossOf(host)?.services.filter((each) => each.service === name);
+  const effects = facts.losses.get(host)?.services.filter((each) => each.service === name);
   const hasQuorum = facts.hosts.keepsQuorumWithout(host);
   const isReplaced = hasQuorum && effects?.some(({ fate }) => fate === TaskFate.MOVES) === true;
   const cause = effects?.find(({ fate }) => fate !== TaskFate.MOVES)?.cause;
@@ -140,6 +156,9 @@ function* ofTasks(facts: Facts, service: Service, data: ServiceData | undefined)
     effects === undefined && hasQuorum
       ? 'is down, and the leader is too old to say whether another host can run it'
       : `stays down${cause === undefined || lack !== undefined ? '' : `: ${cause}`}`;
+  const recovery = hasHostAddress(facts, service)
+    ? 'starts on another host, but stays down at the address that its clients use'
+    : 'is down until it has started on another host';
   // A second scheduler would run everything twice.
   const isWorker = replicasOf(service) === 1n && !hasClients(facts, service);
   const workerSeverity = isReplaced ? 'note' : 'risk';
@@ -147,14 +166,33 @@ function* ofTasks(facts: Facts, service: Service, data: ServiceData | undefined)
     code: replicasOf(service) === 1n ? 'single-replica' : 'single-host',
     severity: isWorker ? workerSeverity : 'outage',
     hosts,
-    text: `service ${name} ${isReplaced ? 'is down until it has started on another host' : outage}`,
+    text: `service ${name} ${isReplaced ? recovery : outage}`,
     ...(localWrites(service, data).some(isBoundVolume)
       ? {
           advice:
             'Keep it on this host until its data is in a volume without driver options, or on shared storage',
         }
-      : (lack ?? (isWorker ? {} : spreadFix(service, data)))),
+      : (lack ?? (isWorker ? {} : spreadFix(facts, service, data)))),
   };
+}
+
+/** A volume that holds the job on its host has a finding of its own. */
+function* ofSchedule(facts: Facts, service: Service): Iterable<Placed> {
+  if (scheduleOf(service.spec) === undefined || isStopped(service.spec)) return;
+  const name = nameOf(service);
+  for (const [host, loss] of facts.losses) {
+    const wait = loss?.services.find(
+      (each) => each.service === name && each.fate === TaskFate.WAITS,
+    );
+    if (wait === undefined || wait.volumeIds.length > 0) continue;
+    yield {
+      code: 'single-host',
+      severity: 'risk',
+      hosts: [host],
+      text: `scheduled job ${name} cannot run: ${wait.cause}`,
+      ...secondHostFix(facts, host, [service]),
+    };
+  }
 }
 
 /** Volumes of which each node has its own. */
@@ -314,6 +352,7 @@ export const ofServices = (facts: Facts): Iterable<Finding> =>
     const data = facts.serviceData.find((each) => each.service === name);
     return [
       ...ofTasks(facts, service, data),
+      ...ofSchedule(facts, service),
       ...ofUntracked(facts, service),
       ...ofOtherData(facts, service, data),
       ...ofAnonymous(facts, service, data),

@@ -8,7 +8,8 @@ import { titleAmong } from '../../../../shared/model/data/volume-titles.ts';
 import { isSticky } from '../../../../shared/model/data/volumes.ts';
 import { hostDate } from '../../../../shared/model/host-time.ts';
 import { sentence } from '../../../../shared/model/monitoring/sentence.ts';
-import { NODE_MESSAGE } from '../../../../shared/model/nodes/node-status.ts';
+import { isAvailable, NODE_MESSAGE } from '../../../../shared/model/nodes/node-status.ts';
+import { constraintTest } from '../../../../shared/model/placement/constraints.ts';
 import { isDrained } from '../../../../shared/model/states.ts';
 import { durationMs, millisOf, timestampOf } from '../../../../shared/model/time.ts';
 import { stackOf } from '../../../../shared/stack/labels.ts';
@@ -62,7 +63,9 @@ export function described(
   const fates = strandedVolumes(view, own).map((record) => fateOf(view, record, problems));
   const drained = cause?.stack === stack ? drainedHome(view, cause) : undefined;
   const next =
-    fates.length > 0 ? fates.map(({ parts }) => parts) : [drained?.next ?? outlookOf(down, cause)];
+    fates.length > 0
+      ? fates.map(({ parts }) => parts)
+      : [drained?.next ?? constrained(view, own, cause) ?? outlookOf(down, cause)];
   const [policy] = stack === '' ? [] : volumePolicies.find(view, stackPolicyName(stack));
   return SiteOutage.create({
     key,
@@ -126,6 +129,22 @@ function drainedHome(view: View, { code, name: service }: Problem) {
     };
   }
   return undefined;
+}
+
+/** The words for a service whose node is down, and whose constraints allow no other. */
+function constrained(view: View, down: readonly Down[], cause: Problem | undefined) {
+  if (cause?.kind !== 'node') return undefined;
+  const others = [...view.nodes.all()].filter(
+    (node) => node.id !== cause.objectId && isAvailable(node),
+  );
+  const stuck = down.find(({ service }) => {
+    const constraints = service.spec.task.placement?.constraints ?? [];
+    return constraints.length > 0 && !others.some(constraintTest(constraints));
+  });
+  return (
+    stuck &&
+    sentence`it returns with ${cause.name}, because no other active node meets the constraints of ${nameOf(stuck.service)}`
+  );
 }
 
 function outlookOf(down: readonly Down[], cause: Problem | undefined): SentencePart[] {

@@ -12,6 +12,7 @@ import { ProblemList } from '../../../../shared/wire/gen/problems.ts';
 import { NodeSpecAvailability, type ServiceSpec } from '../../../../shared/wire/gen/specs.ts';
 import {
   NodeStatusState,
+  Placement,
   RestartPolicyRestartCondition,
   TaskState,
 } from '../../../../shared/wire/gen/types.ts';
@@ -235,6 +236,24 @@ test('[PRB111] the outage of a dead node names it, and the volume that can fail 
   );
   assert.deepEqual([outage.failoverVolumes, outage.operation], [['shop_data'], '']);
   assert.deepEqual(outage.addresses[0]?.needs, ['shop_db']);
+});
+
+test('[PRB111] a site that only its dead node may run returns with that node', async () => {
+  const shop = await Shop.start();
+  const { nodeId } = shop.taskOf('shop_db');
+  await shop.write((tx) => {
+    const { spec, ...service } = tx.services.get('shop_db') ?? assert.fail();
+    const placement = Placement.create({ constraints: [`node.id==${nodeId}`] });
+    tx.services.update({ ...service, spec: { ...spec, task: { ...spec.task, placement } } });
+  });
+  shop.roomPerNode = 0;
+  shop.setNode(nodeId, DOWN, ACTIVE);
+  await shop.pass(2000);
+  const [{ next } = assert.fail()] = (await shop.list()).outages;
+  assert.deepEqual(
+    next.map(({ parts }) => sentenceText(parts, String)),
+    [`it returns with ${nodeId}, because no other active node meets the constraints of shop_db`],
+  );
 });
 
 test('[PRB111] the time of a failover stays when its dead node is written again', async () => {
