@@ -16,7 +16,7 @@ updates:
         dependency-type: development
         update-types: [minor, patch]
     ignore:
-      # Version 8 takes about ten times as long as version 4 to load, and to measure text that is not ASCII.
+      # Version 9 takes about ten times as long as version 4 to load, which every command would pay.
       - dependency-name: string-width
         update-types: ['version-update:semver-major']
 

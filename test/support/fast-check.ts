@@ -1,5 +1,5 @@
 /** fast-check with the seed of the test run. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { TEST_SEED } from './seed.ts';
 
 fc.configureGlobal({ seed: Number(TEST_SEED) });

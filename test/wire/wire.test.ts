@@ -174,8 +174,8 @@ function messageOf(name: string, depth: number): fc.Arbitrary<unknown> {
 }
 
 for (const [name, codec] of codecs) {
-  test(`${name} comes back from its own bytes`, () => {
-    fc.assert(
+  test(`${name} comes back from its own bytes`, async () => {
+    await fc.assert(
       fc.property(messageOf(name, 3), (message) => {
         assert.deepEqual(codec.decode(codec.encode(message)), message);
       }),
@@ -184,8 +184,8 @@ for (const [name, codec] of codecs) {
   });
 }
 
-test('garbage is refused with a WireError and never anything else', () => {
-  fc.assert(
+test('garbage is refused with a WireError and never anything else', async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
       for (const codec of codecs.values()) {
         try {

@@ -14,8 +14,8 @@ const view = fc.record(
   plain,
 );
 
-test('[CNS4] a patch turns one view into the other, and has only the rows that changed', () => {
-  fc.assert(
+test('[CNS4] a patch turns one view into the other, and has only the rows that changed', async () => {
+  await fc.assert(
     fc.property(view, view, (before, after) => {
       const patch = patchBetween(before, after);
       assert.deepEqual(patch === undefined ? before : applyPatch(before, patch), after);

@@ -3,9 +3,9 @@ import { test } from 'node:test';
 import { fc } from '../../../test/support/fast-check.ts';
 import { Agenda } from './agenda.ts';
 
-test('entries come in the order of their time, those of one time as entered; cancelled ones never', () => {
+test('entries come in the order of their time, those of one time as entered; cancelled ones never', async () => {
   const entry = fc.record({ dueMs: fc.nat(50), cancelled: fc.boolean() });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(entry), fc.nat(60), (entries, nowMs) => {
       const agenda = new Agenda();
       const ran: number[] = [];

@@ -7,10 +7,10 @@ import { base36, bigEndian, idFrom } from './base36.ts';
 const asText = (random: Uint8Array): string =>
   base36(bigEndian(random.with(0, random[0]! | 0x80))).slice(1, 26);
 
-test('every id has 25 lower-case base-36 characters, and different bytes give different ids', () => {
+test('every id has 25 lower-case base-36 characters, and different bytes give different ids', async () => {
   const bytes = fc.uint8Array({ minLength: 17, maxLength: 17 });
-  fc.assert(fc.property(bytes, (random) => assert.match(idFrom(random), /^[0-9a-z]{25}$/)));
-  fc.assert(fc.property(bytes, (random) => assert.equal(idFrom(random), asText(random))));
+  await fc.assert(fc.property(bytes, (random) => assert.match(idFrom(random), /^[0-9a-z]{25}$/)));
+  await fc.assert(fc.property(bytes, (random) => assert.equal(idFrom(random), asText(random))));
   assert.notEqual(idFrom(new Uint8Array(17)), idFrom(new Uint8Array(17).fill(1)));
 });
 

@@ -25,9 +25,9 @@ test('content counts, not identity', () => {
   assert.equal(bytesEqual(Uint8Array.of(1), Uint8Array.of(1, 0)), false);
 });
 
-test('agrees with the runtime where nothing is undefined', () => {
+test('agrees with the runtime where nothing is undefined', async () => {
   const value = fc.jsonValue({ depthSize: 'small' });
-  fc.assert(
+  await fc.assert(
     fc.property(value, value, (a, b) => {
       assert.equal(deepEqual(a, b), isDeepStrictEqual(a, b));
       assert.equal(deepEqual(a, structuredClone(a)), true);

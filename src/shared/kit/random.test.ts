@@ -8,8 +8,8 @@ const run = (seed: bigint, count: number): number[] => {
   return Array.from({ length: count }, () => random.next());
 };
 
-test('the same seed gives the same run, another seed another one', () => {
-  fc.assert(
+test('the same seed gives the same run, another seed another one', async () => {
+  await fc.assert(
     fc.property(fc.bigInt({ min: 0n, max: (1n << 64n) - 1n }), (seed) => {
       assert.deepEqual(run(seed, 20), run(seed, 20));
       assert.notDeepEqual(run(seed, 20), run(seed ^ 1n, 20));

@@ -111,6 +111,7 @@ export class Caller<M extends Methods> {
     request: Parameters<M[K]>[0],
     options?: LaneCallOptions,
   ): Promise<ReturnType<M[K]>> {
+    // oxlint-disable-next-line typescript/no-unsafe-never -- only the constraint of M has that type
     const next = await this.stream(method, request, options).next();
     assert(next.done === true, `${method} has output, so it must be called with stream()`);
     return next.value;

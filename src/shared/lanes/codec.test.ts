@@ -94,13 +94,13 @@ test('garbage is an error of the lane', () => {
   }
 });
 
-test('property: sequences of arbitrary values pass, many to a frame', () => {
+test('property: sequences of arbitrary values pass, many to a frame', async () => {
   const value = fc.anything({
     withBigInt: true,
     withTypedArray: true,
     withMap: true,
     withSet: true,
-    withUnicodeString: true,
+    stringUnit: 'binary',
     maxDepth: 3,
     // msgpackr renames this key, for safety; no message of ours has it.
     key: fc.string().filter((key) => key !== '__proto__' && key !== 'toJSON'),
@@ -114,7 +114,7 @@ test('property: sequences of arbitrary values pass, many to a frame', () => {
       fc.bigInt({ min: -(2n ** 63n), max: 2n ** 64n - 1n }),
     ],
   });
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.array(fc.array(value, { minLength: 1, maxLength: 5 }), { maxLength: 20 }),
       (frames) => {

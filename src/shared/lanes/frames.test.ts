@@ -47,11 +47,11 @@ test('a frame of any size passes, in parts where it must', () => {
   }
 });
 
-test('property: frames of all sizes stay whole and in order under any interleaving', () => {
-  fc.assert(
+test('property: frames of all sizes stay whole and in order under any interleaving', async () => {
+  await fc.assert(
     fc.property(
       fc.array(fc.oneof(fc.constantFrom(...EDGE_SIZES), fc.nat(300)), { maxLength: 30 }),
-      fc.infiniteStream(fc.boolean()),
+      fc.iterator(fc.boolean(), { minLength: Infinity }),
       (sizes, coins) => {
         const { writer, reader } = openFrames(4096);
         const frames = sizes.map(bytesOf);

@@ -257,7 +257,7 @@ test('property: both ways at once, any sizes, any rings, slow handlers: all arri
   });
   const capacity = fc.constantFrom(64, 256, 4096);
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.record({ lengths, capacity, pauses: fc.array(fc.boolean(), { minLength: 1 }) }),
       fc.record({ lengths, capacity, pauses: fc.array(fc.boolean(), { minLength: 1 }) }),
       async (mainSide, threadSide) => {

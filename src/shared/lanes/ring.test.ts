@@ -81,12 +81,12 @@ test('what was taken is not shared with the ring', () => {
   assert.deepEqual(bytes, bytesOf(20, 3));
 });
 
-test('property: a ring is a queue, whatever the sizes and the order, past the counters’ overflow', () => {
+test('property: a ring is a queue, whatever the sizes and the order, past the counters’ overflow', async () => {
   const step = fc.oneof(
     fc.record({ put: fc.nat(1 << 16), tag: fc.nat(7) }),
     fc.constant('take' as const),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.constantFrom(64, 128, 1024),
       fc.constantFrom(0, 0x7fffffc0, -64, -4),

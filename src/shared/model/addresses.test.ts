@@ -102,16 +102,16 @@ test('containment and overlap, by table', () => {
   }
 });
 
-test('property: what is written is read back', () => {
-  fc.assert(
+test('property: what is written is read back', async () => {
+  await fc.assert(
     fc.property(address, (value) => {
       assert.deepEqual(parseAddress(formatAddress(value)), value);
     }),
   );
 });
 
-test('property: the platform reads our text as the same address', () => {
-  fc.assert(
+test('property: the platform reads our text as the same address', async () => {
+  await fc.assert(
     fc.property(address, (value) => {
       const text = formatAddress(value);
       const family = value.family === 4 ? 'ipv4' : 'ipv6';
@@ -123,8 +123,8 @@ test('property: the platform reads our text as the same address', () => {
   );
 });
 
-test('property: containment agrees with the platform', () => {
-  fc.assert(
+test('property: containment agrees with the platform', async () => {
+  await fc.assert(
     fc.property(address, address, fc.nat(32), (low, other, prefix) => {
       const block = subnet(`${formatAddress(low)}/${prefix}`);
       const list = new BlockList();

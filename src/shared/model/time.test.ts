@@ -3,8 +3,8 @@ import { test } from 'node:test';
 import { fc } from '../../../test/support/fast-check.ts';
 import { durationMs, durationOf, millisOf, timestampOf } from './time.ts';
 
-test('times and spans come back', () => {
-  fc.assert(
+test('times and spans come back', async () => {
+  await fc.assert(
     fc.property(fc.integer({ min: -1e12, max: 1e13 }), (ms) => {
       assert.equal(millisOf(timestampOf(ms)), ms);
       assert.equal(durationMs(durationOf(ms)), ms);

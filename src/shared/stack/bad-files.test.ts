@@ -117,7 +117,7 @@ test('a text made to keep the reader busy is refused with a few words', () => {
   }
 });
 
-test('no text breaks the reader', () => {
+test('no text breaks the reader', async () => {
   const line = fc.constantFrom(
     'services:',
     '  web:',
@@ -133,7 +133,7 @@ test('no text breaks the reader', () => {
     'networks: { n: 1 }',
     '    command: [1]',
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.oneof(line, fc.string()), { maxLength: 8 }), (lines) => {
       try {
         read(lines.join('\n'));

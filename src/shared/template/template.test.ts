@@ -148,8 +148,8 @@ const piece = fc.oneof(
   fc.constantFrom('a', ' ', '{{', '}}', '"'),
 );
 
-test('any text is expanded, or refused as a template', () => {
-  fc.assert(
+test('any text is expanded, or refused as a template', async () => {
+  await fc.assert(
     fc.property(fc.array(piece, { maxLength: 12 }), (pieces) => {
       try {
         assert.equal(typeof new Template(pieces.join('')).expand(DATA), 'string');

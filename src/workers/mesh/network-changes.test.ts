@@ -203,7 +203,7 @@ const anyStep = fc.oneof(
 
 test('[TUN10] [VIP31] [NAM20] any sequence of changes gives the names, tunnel entries and rules of a snapshot', async () => {
   const steps = fc.array(anyStep, { minLength: 10, maxLength: 50 });
-  const property = fc.asyncProperty(steps, async (list) => {
+  const property = fc.property(steps, async (list) => {
     const world = new World();
     for (const at of [0, 1]) world.leader.service(`s${at}`, addressOf(20 + at));
     world.receive(world.leader.snapshot());

@@ -119,7 +119,7 @@ test('[DRN1] [DRN2] [DRN3] each service moves, waits or ends as the leader has s
     request: fc.constantFrom<Request>({}, { leaveVolumes: true }, PATCH),
     seed: fc.bigInt({ min: 1n, max: 1000n }),
   });
-  const property = fc.asyncProperty(scenario, async ({ kinds, paused, request, seed }) => {
+  const property = fc.property(scenario, async ({ kinds, paused, request, seed }) => {
     const services = Object.fromEntries(kinds.flatMap((kind) => Object.entries(kind)));
     const { cluster, ask, drain } = await open(services, seed);
     for (const id of paused) await cluster.setNode(id, { availability: PAUSE });

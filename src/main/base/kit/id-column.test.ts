@@ -10,8 +10,8 @@ const anyId = fc.oneof(
 );
 const anyStep = fc.tuple(fc.constantFrom('set', 'get', 'delete', 'is'), anyNumber, anyId);
 
-test('a column holds what a map holds, whichever ids it has at hand', () => {
-  fc.assert(
+test('a column holds what a map holds, whichever ids it has at hand', async () => {
+  await fc.assert(
     fc.property(fc.array(anyStep, { minLength: 100, maxLength: 200 }), (steps) => {
       const column = new IdColumn(2);
       const model = new Map<number, string>();

@@ -177,12 +177,12 @@ test('a request must be PEM, whole, and signed by the key that it names', async 
   assert.throws(() => parseRequest(formatPem('CERTIFICATE REQUEST', forged)), CertificateError);
 });
 
-test('no damage to a request makes it another request, and none is more than refused', () => {
+test('no damage to a request makes it another request, and none is more than refused', async () => {
   const [block] = parsePem(csr);
   const whole = block?.der ?? assert.fail();
   const genuine = parseRequest(csr).key.export({ type: 'spki', format: 'der' });
   const damage = fc.record({ at: fc.nat(whole.length - 1), to: fc.integer({ min: 0, max: 255 }) });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(damage, { minLength: 1, maxLength: 3 }), (damages) => {
       const bytes = Buffer.from(whole);
       for (const { at, to } of damages) bytes[at] = to;

@@ -55,8 +55,8 @@ test('[CFL11] an error names its line and its cause', () => {
     assert.throws(() => read(text), { name: 'ConfigError', message }, text);
 });
 
-test('[CFL11] a damaged file is read or refused with a cause', () => {
-  fc.assert(
+test('[CFL11] a damaged file is read or refused with a cause', async () => {
+  await fc.assert(
     fc.property(fc.nat(FILE.length), fc.nat(20), fc.string({ maxLength: 3 }), (at, cut, text) => {
       try {
         const { servers } = read(FILE.slice(0, at) + text + FILE.slice(at + cut));

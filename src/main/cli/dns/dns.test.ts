@@ -19,7 +19,7 @@ test('a key file may have the form of BIND or Knot, as any editor saves it', () 
   assert.equal(parseKeyFile(BIND + BIND).secret, '');
 });
 
-test("any key file is read, and any program's output is read or refused with its cause", () => {
+test("any key file is read, and any program's output is read or refused with its cause", async () => {
   const unit = fc.constantFrom(
     'key',
     'secret',
@@ -35,7 +35,7 @@ test("any key file is read, and any program's output is read or refused with its
     ':',
     ';',
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.string({ unit }), (text) => {
       assert.ok(text.includes(parseKeyFile(text).secret));
       try {

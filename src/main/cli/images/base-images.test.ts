@@ -20,7 +20,7 @@ test('the images of a Dockerfile exclude its stages and named contexts', () => {
   }
 });
 
-test('any text yields only short words', () => {
+test('any text yields only short words', async () => {
   const pieces = fc.array(fc.constantFrom('\nFROM ', '\nARG A=', '$A', ...DOCKERFILE.split(/\b/)), {
     size: 'large',
   });
@@ -29,5 +29,5 @@ test('any text yields only short words', () => {
       /^\S{1,512}$/.test(name),
     ),
   );
-  fc.assert(property);
+  await fc.assert(property);
 });

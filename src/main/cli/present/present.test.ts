@@ -74,11 +74,11 @@ test('a cell cannot move the cursor', () => {
   );
 });
 
-test('wrapping loses nothing but the spaces it breaks at', () => {
+test('wrapping loses nothing but the spaces it breaks at', async () => {
   const text = fc
     .array(fc.stringMatching(/^[a-z()]{1,30}$/), { minLength: 1 })
     .map((w) => w.join(' '));
-  fc.assert(
+  await fc.assert(
     fc.property(text, fc.integer({ min: 1, max: 40 }), (value, width) => {
       const lines = wrap(value, width);
       assert.ok(lines.every((line) => line.length <= width));

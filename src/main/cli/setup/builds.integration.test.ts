@@ -149,9 +149,9 @@ test('[SET40] a failed download names its cause', async (t) => {
   );
 });
 
-test('checksums are read as editors save them, among other lines', () => {
+test('checksums are read as editors save them, among other lines', async () => {
   const sum = 'aB'.repeat(32);
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.string({ unit: 'binary-ascii' }).filter((other) => !other.includes('\0')),
       fc.constantFrom('  ', ' *', '  ./'),

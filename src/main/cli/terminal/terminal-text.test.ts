@@ -25,11 +25,11 @@ test('control characters are escaped, and a style ends with its line', () => {
   }
 });
 
-test('JSON stays valid and keeps its value', () => {
+test('JSON stays valid and keeps its value', async () => {
   const unit = fc.constantFrom(
     ...'\u001B [31m \u009B \u007F \u202E \u2028 \\ " \r \n 日'.split(' '),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.dictionary(fc.string({ unit }), fc.string({ unit })), (value) => {
       const shown = harmless(JSON.stringify(value));
       assert.doesNotMatch(shown, /[\p{Cc}\p{Bidi_Control}]/u);

@@ -13,8 +13,8 @@ import {
 const digits = (count: number): fc.Arbitrary<string> =>
   fc.stringMatching(new RegExp(`^[0-9a-z]{${count}}$`));
 
-test('tokens of both versions are read back', () => {
-  fc.assert(
+test('tokens of both versions are read back', async () => {
+  await fc.assert(
     fc.property(digits(50), digits(25), (digest, secret) => {
       assert.deepEqual(parseJoinToken(`SWMTKN-1-${digest}-${secret}`), {
         digest,
@@ -52,7 +52,7 @@ test('the digest of a known text is the known one', () => {
   assert.equal(tokenDigest('abc'), BigInt(`0x${hex}`).toString(36).padStart(50, '0'));
 });
 
-test('anything else is refused', () => {
+test('anything else is refused', async () => {
   const [d, s] = ['0'.repeat(50), '0'.repeat(25)];
   for (const text of [
     '',
@@ -71,7 +71,7 @@ test('anything else is refused', () => {
   ]) {
     assert.throws(() => parseJoinToken(text), TokenError, text);
   }
-  fc.assert(
+  await fc.assert(
     fc.property(fc.string(), (text) => {
       assert.throws(() => parseJoinToken(text), new TokenError());
     }),

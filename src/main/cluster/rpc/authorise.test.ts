@@ -188,13 +188,13 @@ test('where anybody may call, who cannot be recognised is nobody', () => {
   assert.equal(recognise(peer('w', Role.WORKER), undefined, policy).nodeId, 'w');
 });
 
-test('no metadata makes a caller of another role or cluster than the forwarder may name', () => {
+test('no metadata makes a caller of another role or cluster than the forwarder may name', async () => {
   const anybody = fc.record({
     nodeId: fc.constantFrom('w', 'gone', '', 'm'),
     organization: fc.constantFrom('org', 'other', ''),
     roles: fc.subarray([Role.WORKER, Role.MANAGER, 'swarm-guest']),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(anybody, anybody, (identity, named) => {
       const forwarded = relayed([named.nodeId], [named.organization], named.roles);
       try {

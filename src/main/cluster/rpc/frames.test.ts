@@ -4,8 +4,8 @@ import { fc } from '../../../../test/support/fast-check.ts';
 import { Code, RpcError } from '../../../shared/rpc/errors.ts';
 import { frame, FrameReader, freeMessage } from './frames.ts';
 
-test('messages come out whole, however their frames were cut', () => {
-  fc.assert(
+test('messages come out whole, however their frames were cut', async () => {
+  await fc.assert(
     fc.property(
       fc.array(fc.uint8Array({ maxLength: 50 }), { maxLength: 10 }),
       fc.array(fc.integer({ min: 1, max: 40 }), { minLength: 1 }),

@@ -132,7 +132,7 @@ describe('a listener', () => {
 
   test('garbage bytes instead of a handshake end that connection only', async () => {
     await fc.assert(
-      fc.asyncProperty(fc.uint8Array({ minLength: 1, maxLength: 300 }), async (bytes) => {
+      fc.property(fc.uint8Array({ minLength: 1, maxLength: 300 }), async (bytes) => {
         const socket = net.connect(listener.port, '127.0.0.1');
         socket.on('error', () => undefined);
         socket.end(bytes);
@@ -157,7 +157,7 @@ describe('a listener', () => {
 
   test('garbage after the handshake ends that connection only', async () => {
     await fc.assert(
-      fc.asyncProperty(fc.uint8Array({ minLength: 9, maxLength: 300 }), async (bytes) => {
+      fc.property(fc.uint8Array({ minLength: 9, maxLength: 300 }), async (bytes) => {
         const socket = connectTls();
         socket.on('error', () => undefined);
         await once(socket, 'secureConnect');
@@ -368,7 +368,7 @@ describe('a listener', () => {
     using client = channel();
     const { Heartbeat } = client.service('Dispatcher');
     await fc.assert(
-      fc.asyncProperty(fc.uint8Array({ maxLength: 40 }), async (bytes) => {
+      fc.property(fc.uint8Array({ maxLength: 40 }), async (bytes) => {
         const code = await Heartbeat(new Encoded(bytes)).then(
           () => 0,
           (error: { code: number }) => error.code,

@@ -15,7 +15,7 @@ test('a key becomes one restricted line, without its comment', () => {
   );
 });
 
-test('anything but one whole public key is refused', () => {
+test('anything but one whole public key is refused', async () => {
   for (const text of [
     '',
     `${KEY}\n${KEY}`,
@@ -38,5 +38,5 @@ test('anything but one whole public key is refused', () => {
       }
     },
   );
-  fc.assert(property);
+  await fc.assert(property);
 });

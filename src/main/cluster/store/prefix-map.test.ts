@@ -8,8 +8,8 @@ const key = fc.oneof(
   fc.string({ unit: 'binary', maxLength: 3 }),
 );
 
-test('it is a map that also knows prefixes', () => {
-  fc.assert(
+test('it is a map that also knows prefixes', async () => {
+  await fc.assert(
     fc.property(
       fc.array(fc.tuple(key, fc.boolean())),
       fc.array(key, { maxLength: 10 }),

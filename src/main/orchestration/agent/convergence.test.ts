@@ -146,7 +146,7 @@ class Run {
 test('a node and its leader agree in the end', { timeout: 300_000 }, async () => {
   const step = fc.record({ what: fc.constantFrom(...STEPS), pick: fc.nat({ max: 20 }) });
   await fc.assert(
-    fc.asyncProperty(fc.array(step, { minLength: 5, maxLength: 40 }), async (steps) => {
+    fc.property(fc.array(step, { minLength: 5, maxLength: 40 }), async (steps) => {
       await using leader = await Leader.start(cluster, ['n1']);
       const managers = [leader.listener.address];
       await using node = await NodeBench.start({ cluster, nodeId: 'n1', managers });

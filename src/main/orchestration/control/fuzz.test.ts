@@ -105,7 +105,7 @@ test('[CTL91] a damaged service is refused as a whole, or stored as a whole', as
   );
   const ends = { stored: 0, refused: 0 };
   await fc.assert(
-    fc.asyncProperty(damages, async (list) => {
+    fc.property(damages, async (list) => {
       const request = decoded(CreateServiceRequest, damaged(RICH, list));
       if (request === undefined) return;
       const bench = await peopled();
@@ -142,7 +142,7 @@ test('[CTL91] whatever the fields hold, every call is answered or refused', asyn
   const bench = await peopled();
   const reached = new Set<MethodName>();
   await fc.assert(
-    fc.asyncProperty(fc.constantFrom(...NAMES), wireFields(4), async (name, bytes) => {
+    fc.property(fc.constantFrom(...NAMES), wireFields(4), async (name, bytes) => {
       const codec: Codec<object> = SERVICES.Control[name].request;
       const request = decoded(codec, Uint8Array.from(bytes));
       if (request === undefined) return;

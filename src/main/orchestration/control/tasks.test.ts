@@ -121,7 +121,7 @@ test('[CTL81] task filters find what a look at every task finds', async () => {
   assert.equal((await bench.call('ListTasks', {})).tasks.length, TASKS.length);
   let found = 0;
   await fc.assert(
-    fc.asyncProperty(filtersArbitrary, async (init) => {
+    fc.property(filtersArbitrary, async (init) => {
       const filters = ListTasksRequestFilters.create(init);
       const { tasks } = await bench.call('ListTasks', { filters });
       const ids = tasks.map((task) => task.id);

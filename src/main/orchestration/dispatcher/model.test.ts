@@ -264,7 +264,7 @@ class Run {
 
 test('[DSP7] [DSP8] [DSP9] a node that obeys holds what the store gives it', async () => {
   await fc.assert(
-    fc.asyncProperty(fc.array(step, { minLength: 5, maxLength: 80 }), async (steps) => {
+    fc.property(fc.array(step, { minLength: 5, maxLength: 80 }), async (steps) => {
       await using bench = await Bench.open(NODES);
       const run = new Run(bench);
       await run.begin();

@@ -22,21 +22,17 @@ const hasCopyElsewhere = (view: View, record: VolumeRecord, nodeId: string): boo
 /** The names of the follow and pinned volumes whose data no other node can reach. */
 function heldVolumes(view: View, nodeId: string): readonly string[] {
   if (nodesOfMachine(view, nodeId).length > 1) return [];
-  return (
-    volumeRecords
-      .all(view)
-      .map(({ value }) => value)
-      .filter(
-        ({ home, mode, state }) =>
-          home?.nodeId === nodeId && isSticky(mode) && state === VolumeRecordState.BOUND,
-      )
-      // A node that is up can hand over its data without loss, so its copies do not count.
-      .filter(
-        (record) => isAlive(view.nodes.get(nodeId)) || !hasCopyElsewhere(view, record, nodeId),
-      )
-      .map(({ name }) => name)
-      .toSorted()
-  );
+  return volumeRecords
+    .all(view)
+    .map(({ value }) => value)
+    .filter(
+      ({ home, mode, state }) =>
+        home?.nodeId === nodeId && isSticky(mode) && state === VolumeRecordState.BOUND,
+    )
+    // A node that is up can hand over its data without loss, so its copies do not count.
+    .filter((record) => isAlive(view.nodes.get(nodeId)) || !hasCopyElsewhere(view, record, nodeId))
+    .map(({ name }) => name)
+    .toSorted();
 }
 
 /** Without their node, the services would start with the files as they were sent. */

@@ -48,7 +48,7 @@ test('references are read as Docker reads them', () => {
   }
 });
 
-test('what was written in full is read as itself, and no text breaks the reader', () => {
+test('what was written in full is read as itself, and no text breaks the reader', async () => {
   const parts = fc.constantFrom(
     'a',
     'B',
@@ -63,7 +63,7 @@ test('what was written in full is read as itself, and no text breaks the reader'
     'x.y',
     '[::1]',
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(parts, { maxLength: 12 }), (chosen) => {
       const image = parseImageReference(chosen.join(''));
       if (image === undefined) return;

@@ -10,7 +10,7 @@ const noise = fc.oneof(
   fc.string({ unit: 'binary', maxLength: 2 }),
 );
 
-test('[OPT3] a password file is read as people save it, or refused with the cause', () => {
+test('[OPT3] a password file is read as people save it, or refused with the cause', async () => {
   const saved = `\uFEFF# staff\r\nana:${HASH} \r\n\r\nbob:${HASH}:Bob`;
   assert.deepEqual(parseHtpasswd(Buffer.from(saved)), [`ana:${HASH}`, `bob:${HASH}`]);
   assert.match(String(parseHtpasswd(Buffer.from(saved, 'utf16le'))), /not UTF-8/);
@@ -28,7 +28,7 @@ test('[OPT3] a password file is read as people save it, or refused with the caus
     assert.match(message, cause);
     assert.doesNotMatch(message, /hunter2/);
   }
-  fc.assert(
+  await fc.assert(
     fc.property(fc.nat(saved.length), noise, (at, extra) => {
       const users = parseHtpasswd(Buffer.from(saved.slice(0, at) + extra + saved.slice(at)));
       if (typeof users === 'string') return;
@@ -37,7 +37,7 @@ test('[OPT3] a password file is read as people save it, or refused with the caus
   );
 });
 
-test('[CRT15] options survive a round trip, and stay on one line', () => {
+test('[CRT15] options survive a round trip, and stay on one line', async () => {
   const text =
     'a.test,keep-path,auth-basic=users,"auth-forward=http://sso:1/a?b=c,d",auth-header=X-U,allow=10.0.0.0/8,allow=::1/128,' +
     'header=A:"x","header=B:""y"", z",header=C:,compress,sticky,http2=false';
@@ -49,5 +49,5 @@ test('[CRT15] options survive a round trip, and stay on one line', () => {
     assert.match(routeText(route), /^[ -~]+$/);
     return assert.deepEqual(parseRoute(routeText(route)), route);
   };
-  fc.assert(fc.property(fc.nat(text.length), noise, check), { numRuns: 1000 });
+  await fc.assert(fc.property(fc.nat(text.length), noise, check), { numRuns: 1000 });
 });

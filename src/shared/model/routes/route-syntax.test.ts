@@ -78,7 +78,7 @@ test('a wildcard matches exactly one label', () => {
 
 const word = (...words: string[]) => fc.constantFrom(...words);
 
-test('[CRT15] any text is refused, or is a harmless route that survives a round trip', () => {
+test('[CRT15] any text is refused, or is a harmless route that survives a round trip', async () => {
   const noise = fc.oneof(
     word('.', '/', ':', ',', '=', '*', '..', '\n', ' ', '%', 'ß', '１', '。'),
     fc.string({ unit: 'binary', maxLength: 2 }),
@@ -121,7 +121,7 @@ test('[CRT15] any text is refused, or is a harmless route that survives a round 
     assert.doesNotMatch(`${route.path}/`, /.\/\/|\/\.\.?\//);
     return assert.deepEqual(parseRoute(routeText(route)), route);
   };
-  fc.assert(fc.property(fc.oneof(plausible, damaged, fc.string({ unit: 'binary' })), check), {
+  await fc.assert(fc.property(fc.oneof(plausible, damaged, fc.string({ unit: 'binary' })), check), {
     numRuns: 1000,
   });
   assert.ok(accepted > 100);

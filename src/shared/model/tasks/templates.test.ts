@@ -76,7 +76,7 @@ test('what is not there is an error, never an empty text', () => {
   }
 });
 
-test('any text either expands or is refused as a template', () => {
+test('any text either expands or is refused as a template', async () => {
   const piece = fc.constantFrom(
     '{{',
     '}}',
@@ -94,7 +94,7 @@ test('any text either expands or is refused as a template', () => {
     'end',
     'x',
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(piece, { maxLength: 12 }), (pieces) => {
       try {
         assert.equal(typeof expand(pieces.join('')), 'string');

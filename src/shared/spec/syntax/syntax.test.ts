@@ -51,8 +51,8 @@ test('a negative duration is refused', () => {
   }
 });
 
-test('a duration survives its text', () => {
-  fc.assert(
+test('a duration survives its text', async () => {
+  await fc.assert(
     fc.property(fc.integer({ min: 0, max: 10_000_000 }), fc.nat(999_999_999), (seconds, nanos) => {
       assert.deepEqual(durationOf(durationText({ seconds, nanos })), { seconds, nanos });
     }),
@@ -274,7 +274,7 @@ test('words of a shell', () => {
   assert.equal(editDistance('kitten', 'sitting'), 3);
 });
 
-test('no text breaks a parser: it is read, or turned down with a reason', () => {
+test('no text breaks a parser: it is read, or turned down with a reason', async () => {
   const parsers = [
     durationOf,
     bytesOf,
@@ -313,7 +313,7 @@ test('no text breaks a parser: it is read, or turned down with a reason', () => 
     ),
   );
   const text = fc.array(piece, { maxLength: 6 }).map((parts) => parts.join(''));
-  fc.assert(
+  await fc.assert(
     fc.property(text, fc.constantFrom(...parsers), (value, parse) => {
       try {
         parse(value);

@@ -160,8 +160,8 @@ class Churn {
   }
 }
 
-test('[AL1] [AL3] [AL12] [AL17] [AL18] [AL20] [AL29] property: churn never doubles, starves or leaks', () => {
-  fc.assert(
+test('[AL1] [AL3] [AL12] [AL17] [AL18] [AL20] [AL29] property: churn never doubles, starves or leaks', async () => {
+  await fc.assert(
     fc.property(fc.array(action, { minLength: 20, maxLength: 120 }), (actions) => {
       const churn = new Churn();
       for (const one of actions) churn.run(one);
@@ -172,25 +172,28 @@ test('[AL1] [AL3] [AL12] [AL17] [AL18] [AL20] [AL29] property: churn never doubl
   );
 });
 
-longTest('[AL12] [AL17] [AL18] a large network is filled, emptied and reused during churn', (t) => {
-  t.diagnostic(`seed ${TEST_SEED}`);
-  const random = new Random(TEST_SEED);
-  const churn = new Churn();
-  const { world } = churn;
-  // Two pages of the address bitmap.
-  const networks = [world.network({ name: 'large', subnet: '10.9.0.0/21' })];
-  let fullRounds = 0;
-  for (let round = 0; round < 12; round++) {
-    const room = 2045 - world.used(networks[0]!);
-    const count = round % 3 === 0 ? room + 5 : random.below(room + 1);
-    const tasks = world.request(count, { networks });
-    world.turn();
-    if (tasks.some((task) => world.addressesOf(task) === undefined)) fullRounds++;
-    for (const one of fc.sample(action, { seed: random.below(2 ** 30), numRuns: 10 }))
-      if (one.what !== 'endNetwork') churn.run(one);
-    const endedOfFour = 1 + random.below(4);
-    world.end(...world.tasks.keys().filter(() => random.below(4) < endedOfFour));
-  }
-  assert.ok(fullRounds > 0, 'the network was never full');
-  churn.end();
-});
+longTest(
+  '[AL12] [AL17] [AL18] a large network is filled, emptied and reused during churn',
+  async (t) => {
+    t.diagnostic(`seed ${TEST_SEED}`);
+    const random = new Random(TEST_SEED);
+    const churn = new Churn();
+    const { world } = churn;
+    // Two pages of the address bitmap.
+    const networks = [world.network({ name: 'large', subnet: '10.9.0.0/21' })];
+    let fullRounds = 0;
+    for (let round = 0; round < 12; round++) {
+      const room = 2045 - world.used(networks[0]!);
+      const count = round % 3 === 0 ? room + 5 : random.below(room + 1);
+      const tasks = world.request(count, { networks });
+      world.turn();
+      if (tasks.some((task) => world.addressesOf(task) === undefined)) fullRounds++;
+      for (const one of await fc.sample(action, { seed: random.below(2 ** 30), numRuns: 10 }))
+        if (one.what !== 'endNetwork') churn.run(one);
+      const endedOfFour = 1 + random.below(4);
+      world.end(...world.tasks.keys().filter(() => random.below(4) < endedOfFour));
+    }
+    assert.ok(fullRounds > 0, 'the network was never full');
+    churn.end();
+  },
+);

@@ -236,7 +236,7 @@ test('[AL1] [AL2] what the store holds is kept, right or not', () => {
   assert.deepEqual(world.addressesOf(next ?? 0), ['10.5.0.2/24']);
 });
 
-test('property: any mix of networks has its own subnets, or none and a reason', () => {
+test('property: any mix of networks has its own subnets, or none and a reason', async () => {
   const text = fc
     .tuple(fc.nat(3), fc.nat(255), fc.integer({ min: 14, max: 32 }))
     .map(([a, b, prefix]) => `10.${a}.${b}.0/${prefix}`);
@@ -245,7 +245,7 @@ test('property: any mix of networks has its own subnets, or none and a reason', 
     vxlans: fc.constantFrom('', '', '4096', '4098,4099', '7'),
     gone: fc.boolean(),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(init, { maxLength: 12 }), (inits) => {
       const world = new World({ pools: ['10.0.0.0/15', '10.2.0.0/15'], subnetSize: 17 });
       const handles = inits.map(({ gone, ...rest }) => {

@@ -159,7 +159,7 @@ test('[AL1] [AL2] a port that two services hold is free when both are gone', () 
   assert.deepEqual(publishedOf(world, c), [80]);
 });
 
-test('property: ports have one owner, stick, and come back', () => {
+test('property: ports have one owner, stick, and come back', async () => {
   const port = fc.record({
     name: fc.constantFrom('', 'x'),
     protocol: fc.nat(2),
@@ -174,7 +174,7 @@ test('property: ports have one owner, stick, and come back', () => {
     comparator: (a, b) => typeof a === 'string' && a === b,
   });
   const action = fc.record({ which: fc.nat(4), ports, gone: fc.boolean() });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(action, { maxLength: 25 }), (actions) => {
       const world = withIngress();
       const services: (number | undefined)[] = [];

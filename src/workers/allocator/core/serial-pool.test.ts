@@ -55,12 +55,12 @@ const bounds = fc
     return { size, low, high: low + (b % (size - low)) + 1 };
   });
 
-test('property: a pool is a set of counts with a cursor', () => {
+test('property: a pool is a set of counts with a cursor', async () => {
   const action = fc.tuple(
     fc.constantFrom('take', 'take', 'take', 'claim', 'hold', 'release', 'resumeAfter', 'burst'),
     fc.nat(),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(bounds, fc.array(action, { maxLength: 200 }), (options, actions) => {
       const pool = new SerialPool(options);
       const slow = new SlowPool(options.low, options.high);

@@ -54,7 +54,7 @@ test('a pool that cannot be cut as asked is no pool', () => {
   assert.equal(take(new SubnetTable([subnet('10.0.0.0/28')], 33)), undefined);
 });
 
-test('property: overlap is found as by looking at every block, and nothing is given twice', () => {
+test('property: overlap is found as by looking at every block, and nothing is given twice', async () => {
   const block = fc
     .tuple(fc.nat(0xffff), fc.integer({ min: 18, max: 30 }))
     .map(([low, prefix]) => subnet(`10.0.${low >> 8}.${low & 255}/${prefix}`));
@@ -63,7 +63,7 @@ test('property: overlap is found as by looking at every block, and nothing is gi
     block,
     random: fc.nat(),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(action, { maxLength: 60 }), (actions) => {
       const subnetTable = new SubnetTable([subnet('10.0.0.0/17')], 22);
       const held: { subnet: Subnet; owner: string }[] = [];

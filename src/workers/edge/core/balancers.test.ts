@@ -32,9 +32,9 @@ test('[EDG23] a header is read when it is complete, and not beyond its end', () 
     assert.equal(readProxyHeader(bad), 'invalid');
 });
 
-test('[EDG23] a damaged header never throws, and yields only an address', () => {
+test('[EDG23] a damaged header never throws, and yields only an address', async () => {
   const edits = fc.array(fc.tuple(fc.nat(), fc.nat(255)), { maxLength: 3 });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.constantFrom(...HEADERS), edits, ([header], changes) => {
       const data = Buffer.from(header);
       for (const [at, byte] of changes) data[at % data.length] = byte;

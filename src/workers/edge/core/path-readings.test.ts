@@ -80,7 +80,7 @@ const SERVERS: readonly ((path: string) => string)[] = [
   (path) => URL.parse(path, 'http://a.test')?.pathname ?? '',
 ];
 
-test('[OPT7] no kind of server reads an accepted path as the protected one', () => {
+test('[OPT7] no kind of server reads an accepted path as the protected one', async () => {
   const name = fc.constantFrom(
     'admin',
     'ADMIN',
@@ -102,7 +102,7 @@ test('[OPT7] no kind of server reads an accepted path as the protected one', () 
       if (typeof sent === 'number') return;
       for (const read of SERVERS) assert.doesNotMatch(read(sent), /^\/admin(\/|$)/i);
     };
-    fc.assert(fc.property(paths, check), { numRuns: 5000 });
+    await fc.assert(fc.property(paths, check), { numRuns: 5000 });
   }
 });
 

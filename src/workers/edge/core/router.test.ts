@@ -71,9 +71,9 @@ test('[EDG2] the task receives the path that was matched', () => {
   assert.equal(ask(router, 'a.test', '/%%32e%%32e/admin'), '400');
 });
 
-test('[EDG2] a normal path stays as it is, and has no dot segment', () => {
+test('[EDG2] a normal path stays as it is, and has no dot segment', async () => {
   const pieces = fc.array(fc.constantFrom('/', '.', '..', '%2e', '%25', '%', '2e', 'a', '%2f'));
-  fc.assert(
+  await fc.assert(
     fc.property(pieces, (parts) => {
       const path = normalPath(`/${parts.join('')}`);
       if (path === undefined) return;

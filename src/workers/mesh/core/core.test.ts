@@ -56,7 +56,7 @@ const DESTINATION = { serviceId: 's', protocol: 0, target: 80 };
 
 type Event = { readonly id: string; readonly what: 'open' | 'drain' | 'gone' };
 
-test('[MSH4] [MSH9] who drains is never chosen, and events of different tasks may change places', () => {
+test('[MSH4] [MSH9] who drains is never chosen, and events of different tasks may change places', async () => {
   const event = fc.record<Event>({
     id: fc.constantFrom('a', 'b', 'c'),
     what: fc.constantFrom('open', 'drain', 'gone'),
@@ -73,7 +73,7 @@ test('[MSH4] [MSH9] who drains is never chosen, and events of different tasks ma
       .map(({ key }) => key)
       .toSorted();
   };
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(event), (events) => {
       const last = new Map(events.map(({ id, what }) => [id, what]));
       const open = [...last].filter(([, what]) => what === 'open').map(([id]) => id);

@@ -19,13 +19,13 @@ const node = fc.record({
 });
 const batch = fc.record({ service: fc.nat(SERVICES - 1), count: fc.integer({ min: 1, max: 40 }) });
 
-test("[PL13] [PL14] [PL57] tasks are spread over label values as the oracle spreads them, whatever the number and capacity of each value's nodes", () => {
+test("[PL13] [PL14] [PL57] tasks are spread over label values as the oracle spreads them, whatever the number and capacity of each value's nodes", async () => {
   const spread = ['node.labels.zone', 'node.labels.rack'];
   const of = [
     profile({ preferences: spread, nanoCpus: CPU }),
     profile({ preferences: spread.slice(0, 1) }),
   ];
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.array(node, { minLength: 1, maxLength: 40, size: 'max' }),
       fc.array(batch, { maxLength: 8 }),

@@ -4,8 +4,8 @@ import { test } from 'node:test';
 import { fc } from '../../../../test/support/fast-check.ts';
 import { Journal } from './journal.ts';
 
-test('[PL63] a reader of the journal sees each node that changed since its last read exactly once', () => {
-  fc.assert(
+test('[PL63] a reader of the journal sees each node that changed since its last read exactly once', async () => {
+  await fc.assert(
     fc.property(fc.array(fc.nat(30), { maxLength: 300 }), fc.nat(300), (touches, split) => {
       const journal = new Journal();
       const before = touches.slice(0, split);

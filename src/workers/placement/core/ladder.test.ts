@@ -29,9 +29,9 @@ function walk(ladder: Ladder, at: (node: number) => void = () => undefined): num
 
 const position = fc.record({ tasks: fc.nat(5), room: fc.nat(63) });
 
-test('[PL51] iteration yields nodes in rank order after any sequence of insertions and removals', () => {
+test('[PL51] iteration yields nodes in rank order after any sequence of insertions and removals', async () => {
   const moves = fc.array(fc.tuple(fc.nat(40), fc.option(position, { nil: undefined })));
-  fc.assert(
+  await fc.assert(
     fc.property(moves, (steps) => {
       const ladder = new Ladder();
       const filed = new Map<number, Filed>();
@@ -49,8 +49,8 @@ test('[PL51] iteration yields nodes in rank order after any sequence of insertio
   );
 });
 
-test('[PL51] a node that moves to a later position during iteration is visited again there', () => {
-  fc.assert(
+test('[PL51] a node that moves to a later position during iteration is visited again there', async () => {
+  await fc.assert(
     fc.property(fc.array(position, { maxLength: 40 }), (positions) => {
       const ladder = new Ladder();
       positions.forEach(({ tasks, room }, node) => ladder.file(node, tasks, room));

@@ -4,10 +4,10 @@ import { test } from 'node:test';
 import { fc } from '../../../../test/support/fast-check.ts';
 import { NumberSet } from './number-set.ts';
 
-test('[PL60] a number set contains the numbers that were added and not deleted, in ascending order', () => {
+test('[PL60] a number set contains the numbers that were added and not deleted, in ascending order', async () => {
   const value = fc.oneof(fc.nat(70), fc.nat(5_000), fc.nat(200_000));
   const step = fc.tuple(fc.boolean(), value);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 200 }), fc.array(value), (steps, probes) => {
       const set = new NumberSet();
       const model = new Set<number>();

@@ -323,8 +323,8 @@ class Pair {
   }
 }
 
-test('[PL50] the scheduler makes the same decisions as the oracle, and explains each task that it cannot place', () => {
-  fc.assert(
+test('[PL50] the scheduler makes the same decisions as the oracle, and explains each task that it cannot place', async () => {
+  await fc.assert(
     fc.property(
       fc.array(facts, { minLength: NODES, maxLength: NODES }),
       fc.array(step, { maxLength: 80, size: 'max' }),
@@ -341,7 +341,7 @@ test('[PL50] the scheduler makes the same decisions as the oracle, and explains 
 
 longTest(
   '[PL50] the scheduler agrees with the oracle while thousands of tasks are added and removed',
-  (t) => {
+  async (t) => {
     const services = 600;
     const turn = { t: 'turn', passedMs: 1_000, limit: 100_000 } as const;
     t.diagnostic(`seed ${TEST_SEED}`);
@@ -358,7 +358,7 @@ longTest(
         if (random.below(100) === 0) pair.run(turn);
       }
       pair.run(turn);
-      for (const next of fc.sample(step, { seed: random.below(2 ** 30), numRuns: 100 }))
+      for (const next of await fc.sample(step, { seed: random.below(2 ** 30), numRuns: 100 }))
         pair.run(next);
       while (pair.oracle.tasks.size > 20) pair.run({ t: 'gone', pick: random.below(size) });
       pair.run(turn);
@@ -366,8 +366,8 @@ longTest(
   },
 );
 
-test('[PL31] the tasks on a node never exceed its resources, host ports or max replicas', () => {
-  fc.assert(
+test('[PL31] the tasks on a node never exceed its resources, host ports or max replicas', async () => {
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 60, size: 'max' }), (steps) => {
       const pair = new Pair();
       const calm = steps.filter(

@@ -380,8 +380,8 @@ test('[PL11] of two nodes with many failures the one with fewer is chosen, also 
   }
 });
 
-test('[PL12] new tasks balance a service to within one task per node, whatever its earlier distribution', () => {
-  fc.assert(
+test('[PL12] new tasks balance a service to within one task per node, whatever its earlier distribution', async () => {
+  await fc.assert(
     fc.property(
       fc.array(fc.nat(6), { minLength: 1, maxLength: 12 }),
       fc.integer({ min: 1, max: 80 }),

@@ -11,8 +11,8 @@ function has(mask: { low: number; high: number }, room: number): boolean {
   return ((room < 32 ? mask.low >>> room : mask.high >>> (room - 32)) & 1) === 1;
 }
 
-test("[PL62] a node that fits a request is in a free-resource bucket that the request's mask includes", () => {
-  fc.assert(
+test("[PL62] a node that fits a request is in a free-resource bucket that the request's mask includes", async () => {
+  await fc.assert(
     fc.property(
       nanoCpus,
       memoryBytes,
@@ -37,8 +37,8 @@ test("[PL62] a request's mask excludes the buckets with too few free resources",
   assert.deepEqual(roomsFor(0, 0), { low: -1, high: -1 });
 });
 
-test('highestRoom returns the highest bucket of a mask that is not above a given one', () => {
-  fc.assert(
+test('highestRoom returns the highest bucket of a mask that is not above a given one', async () => {
+  await fc.assert(
     fc.property(fc.integer(), fc.integer(), fc.integer({ min: -1, max: 63 }), (low, high, from) => {
       let expected = -1;
       for (let room = 0; room <= from; room++) if (has({ low, high }, room)) expected = room;

@@ -4,10 +4,10 @@ import { test } from 'node:test';
 import { fc } from '../../../../test/support/fast-check.ts';
 import { Tally } from './tally.ts';
 
-test("[PL61] a tally counts tasks per service and node, and lists each service's nodes", () => {
+test("[PL61] a tally counts tasks per service and node, and lists each service's nodes", async () => {
   // Use both few and many nodes, to cover the linear lookup and the hash table.
   const step = fc.tuple(fc.nat(12), fc.oneof(fc.nat(5), fc.nat(300)), fc.boolean());
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 400, size: 'max' }), (steps) => {
       const tally = new Tally();
       const model = new Map<string, number>();

@@ -5,14 +5,14 @@ import { fc } from '../../../../test/support/fast-check.ts';
 import { Int32List } from '../../../shared/kit/columns.ts';
 import { WaitingList } from './waiting-list.ts';
 
-test('[PL64] the waiting list keeps its order when entries are taken, put back, dropped and added again', () => {
+test('[PL64] the waiting list keeps its order when entries are taken, put back, dropped and added again', async () => {
   const step = fc.record({
     added: fc.array(fc.nat(150), { maxLength: 90 }),
     dropped: fc.array(fc.nat(150), { maxLength: 9 }),
     taken: fc.nat(100),
     every: fc.nat(3),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 40 }), (steps) => {
       const list = new WaitingList();
       const places = (): number[] => Array.from({ length: list.length }, (_, i) => list.at(i));

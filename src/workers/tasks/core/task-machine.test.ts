@@ -124,13 +124,13 @@ test('[TSK15] what failed, or was over when adopted, is ended', () => {
   assert.deepEqual(words(machine(S.RUNNING, S.COMPLETE).begin(1)), ['terminate']);
 });
 
-test('[TSK9] [TSK13] whatever happens, one call runs at a time and the state never goes back', () => {
+test('[TSK9] [TSK13] whatever happens, one call runs at a time and the state never goes back', async () => {
   const event = fc.oneof(
     fc.constantFrom(DONE, CANCELLED, TEMPORARY, FATAL),
     fc.constantFrom<TaskState>(S.READY, S.RUNNING, S.COMPLETE, S.SHUTDOWN, S.REMOVE),
     fc.constant('remove' as const),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(event, { maxLength: 30 }), (events) => {
       const task = machine(S.READY);
       let digest = 1;

@@ -12,9 +12,9 @@ test('what is written is read back: lengths of every size', () => {
   }
 });
 
-test('object identifiers are read as they were written', () => {
+test('object identifiers are read as they were written', async () => {
   const arc = fc.nat(1_000_000);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.nat(1), fc.nat(39), fc.array(arc, { maxLength: 6 }), (first, second, rest) => {
       const dotted = [first, second, ...rest].join('.');
       assert.equal(der.readOid(der.readDer(der.oid(dotted))), dotted);
@@ -41,7 +41,7 @@ test('times have two-digit years before 2050', () => {
   assert.equal(der.time('2050-01-01T00:00:00.000Z').toString('latin1').slice(2), '20500101000000Z');
 });
 
-test('damaged data is refused, never misread', () => {
+test('damaged data is refused, never misread', async () => {
   const damaged: readonly (readonly [string, string])[] = [
     ['', 'unexpected end'],
     ['30', 'unexpected end'],
@@ -62,7 +62,7 @@ test('damaged data is refused, never misread', () => {
   const walk = (node: der.DerNode): void => {
     if ((node.tag & 0x20) !== 0) for (const child of der.children(node)) walk(child);
   };
-  fc.assert(
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 60 }), (bytes) => {
       try {
         walk(der.readDer(bytes));

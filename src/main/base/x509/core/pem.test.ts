@@ -3,14 +3,14 @@ import { test } from 'node:test';
 import { fc } from '../../../../../test/support/fast-check.ts';
 import { formatPem, parsePem } from './pem.ts';
 
-test('blocks are read as they were written, with their headers and among other text', () => {
+test('blocks are read as they were written, with their headers and among other text', async () => {
   const name = fc.stringMatching(/^[a-z][a-z0-9-]{0,10}$/);
   const value = fc.stringMatching(/^[A-Za-z0-9+/=]{1,20}$/);
   const block = fc.record({
     der: fc.uint8Array({ maxLength: 200 }),
     headers: fc.dictionary(name, value, { noNullPrototype: true }),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(block, { maxLength: 4 }), (blocks) => {
       const text = blocks.map(({ der, headers }) => formatPem('PRIVATE KEY', der, headers));
       const parsed = parsePem(`first\n${text.join('between\n')}last`);
@@ -26,7 +26,7 @@ test('blocks are read as they were written, with their headers and among other t
   );
 });
 
-test('blocks that are broken are passed over', () => {
+test('blocks that are broken are passed over', async () => {
   for (const text of [
     '',
     '-----BEGIN X-----\n!!!!\n-----END X-----\n',
@@ -36,5 +36,5 @@ test('blocks that are broken are passed over', () => {
   ]) {
     assert.deepEqual(parsePem(text), []);
   }
-  fc.assert(fc.property(fc.string({ maxLength: 200 }), (text) => void parsePem(text)));
+  await fc.assert(fc.property(fc.string({ maxLength: 200 }), (text) => void parsePem(text)));
 });

@@ -6,8 +6,8 @@ import { renewalDelayMs, renewalRetryMs } from './renewal.ts';
 const MINUTE_MS = 60_000;
 const HOUR_MS = 60 * MINUTE_MS;
 
-test('a renewal falls on a whole minute between half and four fifths of a life', () => {
-  fc.assert(
+test('a renewal falls on a whole minute between half and four fifths of a life', async () => {
+  await fc.assert(
     fc.property(fc.integer({ min: 61, max: 200_000 }), fc.nat(), (minutes, random) => {
       const life = { notBeforeMs: 7 * HOUR_MS, notAfterMs: 7 * HOUR_MS + minutes * MINUTE_MS };
       const env = {

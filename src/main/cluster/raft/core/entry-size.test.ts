@@ -12,16 +12,16 @@ const anyEntry = fc.record({
   data: fc.option(fc.uint8Array({ maxLength: 200 }), { nil: undefined }),
 });
 
-test('[RAFT44] the encoded size is the length of the encoding', () => {
-  fc.assert(
+test('[RAFT44] the encoded size is the length of the encoding', async () => {
+  await fc.assert(
     fc.property(anyEntry, (entry) => {
       assert.equal(encodedBytes(entry), Entry.encode(entry).length);
     }),
   );
 });
 
-test('[RAFT44] the payload is the data alone', () => {
-  fc.assert(
+test('[RAFT44] the payload is the data alone', async () => {
+  await fc.assert(
     fc.property(fc.array(anyEntry), (entries) => {
       const bytes = Buffer.concat(entries.map(({ data }) => data ?? new Uint8Array()));
       assert.equal(payloadBytes(entries), bytes.length);
@@ -29,8 +29,8 @@ test('[RAFT44] the payload is the data alone', () => {
   );
 });
 
-test('[RAFT22] a limit cuts to the longest prefix that fits, but never to nothing', () => {
-  fc.assert(
+test('[RAFT22] a limit cuts to the longest prefix that fits, but never to nothing', async () => {
+  await fc.assert(
     fc.property(fc.array(anyEntry), fc.nat(500), (entries, bytesMax) => {
       const sizes = entries.map((_, at) => Entry.encode(entries[at]!).length);
       const sizeOf = (count: number): number => sizes.slice(0, count).reduce((a, b) => a + b, 0);

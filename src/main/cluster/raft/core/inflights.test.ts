@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { fc } from '../../../../../test/support/fast-check.ts';
 import { Inflights } from './inflights.ts';
 
-test('[RAFT18] inflights are full at either limit, as in a twin that keeps a plain list', () => {
+test('[RAFT18] inflights are full at either limit, as in a twin that keeps a plain list', async () => {
   const limits = fc.record({
     messagesMax: fc.integer({ min: 1, max: 6 }),
     bytesMax: fc.constantFrom(0, 10, 30),
@@ -11,7 +11,7 @@ test('[RAFT18] inflights are full at either limit, as in a twin that keeps a pla
   const steps = fc.array(
     fc.record({ free: fc.boolean(), by: fc.integer({ min: 1, max: 4 }), bytes: fc.nat(12) }),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(limits, steps, ({ messagesMax, bytesMax }, script) => {
       const inflights = new Inflights({ messagesMax, bytesMax });
       let list: { index: number; bytes: number }[] = [];

@@ -25,9 +25,9 @@ const ascending = fc.array(fc.nat(2), { maxLength: 8 }).map((steps) => {
   return steps.map((step) => (term += step));
 });
 
-test('[RAFT13] appends resolve conflicts as a twin that compares entry by entry', () => {
+test('[RAFT13] appends resolve conflicts as a twin that compares entry by entry', async () => {
   const cases = fc.record({ own: ascending, theirs: ascending, at: fc.nat(8), stored: fc.nat(8) });
-  fc.assert(
+  await fc.assert(
     fc.property(cases, ({ own, theirs, at, stored }) => {
       const previous = Math.min(at, theirs.length);
       const log = logOf(own, Math.min(stored, own.length));
@@ -88,14 +88,14 @@ test('[RAFT2] up to date is a later last term, or the same and no shorter', () =
   }
 });
 
-test('[RAFT22] reading across the durable edge is limited as a whole', () => {
+test('[RAFT22] reading across the durable edge is limited as a whole', async () => {
   const cases = fc.record({
     terms: ascending.filter((terms) => terms.length > 0),
     stored: fc.nat(8),
     from: fc.nat(8),
     bytesMax: fc.nat(80),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(cases, ({ terms, stored, from, bytesMax }) => {
       const log = logOf(terms, Math.min(stored, terms.length));
       const start = Math.min(from + 1, terms.length);

@@ -42,10 +42,10 @@ test('[RAFT33] a stored configuration that is not of voters alone is not started
   }
 });
 
-test('[RAFT34] changes act on the voters as on a set, sorted', () => {
+test('[RAFT34] changes act on the voters as on a set, sorted', async () => {
   const kind = fc.constantFrom('add', 'remove', 'update');
   const script = fc.array(fc.record({ kind, id: fc.bigInt({ min: 0n, max: 6n }) }));
-  fc.assert(
+  await fc.assert(
     fc.property(script, (steps) => {
       let voters: readonly bigint[] = [3n];
       const twin = new Set([3n]);

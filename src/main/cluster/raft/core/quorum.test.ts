@@ -26,17 +26,17 @@ function slowVote(votes: readonly (boolean | undefined)[]): VoteResult {
   return yes === no ? (yes ?? 'pending') : 'pending';
 }
 
-test('[RAFT43] committed indexes equal those of a slow twin', () => {
-  fc.assert(
+test('[RAFT43] committed indexes equal those of a slow twin', async () => {
+  await fc.assert(
     fc.property(fc.array(fc.nat(9), { maxLength: 7 }), (reached) => {
       assert.equal(committedIndex(idsOf(reached), of(reached)), slowCommitted(reached));
     }),
   );
 });
 
-test('[RAFT43] elections stand as in a slow twin that tries every outcome', () => {
+test('[RAFT43] elections stand as in a slow twin that tries every outcome', async () => {
   const vote = fc.constantFrom(true, false, undefined);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(vote, { minLength: 1, maxLength: 7 }), (votes) => {
       assert.equal(voteResult(idsOf(votes), of(votes)), slowVote(votes));
     }),

@@ -120,10 +120,10 @@ test('[RAFT16] probes go term by term, not entry by entry', () => {
   }
 });
 
-test('[RAFT16] whatever two logs hold after what they share, they come to agree', () => {
+test('[RAFT16] whatever two logs hold after what they share, they come to agree', async () => {
   // Terms of one leader each: even ones only here, odd ones only there.
   const tail = fc.array(fc.nat(2), { maxLength: 8 });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.nat(6), tail, tail, (shared, ownSteps, theirSteps) => {
       const after = (steps: readonly number[], first: number): number[] => {
         let term = first;

@@ -6,8 +6,8 @@ import { Group, Member, change, ofType } from './testing/group.ts';
 
 const THREE = [1n, 2n, 3n];
 
-test('[RAFT5] a silent election timeout, spread by luck, starts an election', () => {
-  fc.assert(
+test('[RAFT5] a silent election timeout, spread by luck, starts an election', async () => {
+  await fc.assert(
     fc.property(fc.integer({ min: 2, max: 20 }), fc.nat(1000), (electionTicks, random) => {
       const limits: number[] = [];
       const randBelow = (limit: number): number => {

@@ -7,11 +7,11 @@ import { Unstable } from './unstable.ts';
 const idsOf = (unstable: Unstable): readonly string[] =>
   unstable.entries.map(({ term, index }) => `${term}/${index}`);
 
-test('[RAFT27] an append replaces what stood at its indexes and after, as in a sparse map', () => {
+test('[RAFT27] an append replaces what stood at its indexes and after, as in a sparse map', async () => {
   const appends = fc.array(
     fc.record({ back: fc.nat(6), count: fc.integer({ min: 1, max: 4 }), term: fc.nat(5) }),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(appends, (script) => {
       const unstable = new Unstable(10);
       const twin = new Map<number, number>();

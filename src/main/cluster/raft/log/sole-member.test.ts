@@ -112,10 +112,10 @@ function kept(events: readonly Event[], uncommitted: number): readonly Event[] {
   return at === -1 ? events : events.slice(0, at);
 }
 
-test('[LOG13] whatever the log holds, its manager leads a group of one with all of it', () => {
+test('[LOG13] whatever the log holds, its manager leads a group of one with all of it', async () => {
   const voters = fc.uniqueArray(fc.bigInt(1n, 6n), { minLength: 1 });
   const history = fc.array(event, { maxLength: 30 });
-  fc.assert(
+  await fc.assert(
     fc.property(voters, history, fc.nat(10), (before, events, uncommitted) => {
       const happened = possible(events, new Set(before));
       const stays = kept(happened, Math.min(uncommitted, happened.length));

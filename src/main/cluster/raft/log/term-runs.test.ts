@@ -18,8 +18,8 @@ const step: fc.Arbitrary<Step> = fc.oneof(
   }),
 );
 
-test('terms are those of a plain list, whatever is pushed, cut and compacted', () => {
-  fc.assert(
+test('terms are those of a plain list, whatever is pushed, cut and compacted', async () => {
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 80 }), (steps) => {
       const runs = new TermRuns(1);
       const plain = new Map<number, number>();

@@ -30,7 +30,7 @@ async function* requests(...messages: Message[]): AsyncIterable<StreamRaftMessag
 
 test('what was split is the same again, and no piece is larger than allowed', async () => {
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.uint8Array({ maxLength: 3000 }),
       fc.integer({ min: 250, max: 1000 }),
       fc.integer({ min: 1, max: 1500 }),

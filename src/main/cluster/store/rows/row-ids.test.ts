@@ -13,8 +13,8 @@ const id = fc.oneof(
   fc.string({ unit: 'binary', maxLength: 3 }),
 );
 
-test('rows are found by id and by its beginning, as in a plain map', () => {
-  fc.assert(
+test('rows are found by id and by its beginning, as in a plain map', async () => {
+  await fc.assert(
     fc.property(
       fc.array(fc.tuple(id, fc.boolean()), { maxLength: 200 }),
       fc.array(id, { maxLength: 10 }),

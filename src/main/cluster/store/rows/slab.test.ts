@@ -26,8 +26,8 @@ const steps: fc.Arbitrary<Step[]> = fc.array(
 
 const filled = (size: number, n: number): Uint8Array => new Uint8Array(size).fill(n % 251);
 
-test('values stay what they are until their last holder lets go', () => {
-  fc.assert(
+test('values stay what they are until their last holder lets go', async () => {
+  await fc.assert(
     fc.property(steps, (list) => {
       const slab = new Slab();
       const held: { handle: number; value: Uint8Array; holders: number }[] = [];

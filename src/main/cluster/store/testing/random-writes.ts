@@ -1,6 +1,6 @@
 /** Random writes of few ids, names and states, so that they meet: for tests. */
 /* oxlint-disable typescript/no-unsafe-type-assertion -- generic over kinds, as the twin is */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { Node, Secret, Service, Task } from '../../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
 import type { Stored } from '../schema.ts';

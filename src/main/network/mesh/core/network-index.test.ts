@@ -126,7 +126,7 @@ function play(tx: Transaction, one: Exclude<Step, { do: 'hear' }>, number: numbe
 }
 
 test('each node knows the tasks of other machines on its own networks, whenever it hears', async () => {
-  const property = fc.asyncProperty(fc.array(step, { maxLength: 40 }), async (steps) => {
+  const property = fc.property(fc.array(step, { maxLength: 40 }), async (steps) => {
     const { store } = openMemoryStore(realEnv);
     await store.update((tx) => {
       for (const id of NODE_IDS) tx.nodes.create(nodeOf(id));

@@ -4,7 +4,7 @@ import { RandomHistory } from './testing/history.ts';
 
 test('after any random sequence of faults and updates, a service converges to its spec and the leader stops writing', async () => {
   await fc.assert(
-    fc.asyncProperty(fc.nat(), (seed) => new RandomHistory(seed).play()),
+    fc.property(fc.nat(), (seed) => new RandomHistory(seed).play()),
     { numRuns: Number(process.env['HISTORIES'] ?? 100), endOnFailure: true },
   );
 });

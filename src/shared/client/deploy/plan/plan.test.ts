@@ -308,7 +308,7 @@ test('the control API accepts every step between any two arrangements of ports a
     const { allocate, late } = withLateAllocator(cluster, store);
     const seed = Number(TEST_SEED);
     t.diagnostic(`seed ${seed}`);
-    for (const services of fc.sample(anyStack, {
+    for (const services of await fc.sample(anyStack, {
       seed,
       numRuns: 40,
     })) {

@@ -71,7 +71,7 @@ test('[EDG41] a response whose end is ambiguous is refused', () => {
   }
 });
 
-test('[EDG40] a damaged response is parsed the same in any pieces, and yields only valid headers', () => {
+test('[EDG40] a damaged response is parsed the same in any pieces, and yields only valid headers', async () => {
   const insert = fc.constantFrom(
     '',
     '\r',
@@ -108,7 +108,7 @@ test('[EDG40] a damaged response is parsed the same in any pieces, and yields on
       }
     },
   );
-  fc.assert(property, { numRuns: 3000 });
+  await fc.assert(property, { numRuns: 3000 });
 });
 
 test('[EDG41] a request has one framing, and no text of a client can add a line', async () => {

@@ -26,7 +26,7 @@ test('[EXE9] log frames are found however the stream is cut', async () => {
   const pair = fc.tuple(fc.constantFrom(1, 2), fc.uint8Array({ maxLength: 50 }));
   const frame = pair.map(([stream, data]) => ({ stream, data }));
   await fc.assert(
-    fc.asyncProperty(fc.array(frame), fc.array(fc.nat(30)), async (written, sizes) => {
+    fc.property(fc.array(frame), fc.array(fc.nat(30)), async (written, sizes) => {
       const bytes = Buffer.concat(
         written.map(({ stream, data }) => {
           const head = Buffer.alloc(8);

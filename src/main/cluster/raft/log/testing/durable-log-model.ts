@@ -1,6 +1,6 @@
 /** A durable log beside a plain list: the same steps on both, restarts among them, read the same. */
 import assert from 'node:assert/strict';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { Entry, HardState, SnapshotMetadata } from '../../../../../shared/wire/gen/raftpb.ts';
 import type { Persist } from '../../core/ready.ts';
 import type { DurableLog, SnapshotMeta } from '../durable-log.ts';
@@ -165,7 +165,7 @@ async function take(log: DurableLog, model: Model, next: Exclude<Step, { do: 're
 
 export async function anyRun(place: LogLocation): Promise<void> {
   await fc.assert(
-    fc.asyncProperty(fc.array(step, { maxLength: 25 }), async (steps) => {
+    fc.property(fc.array(step, { maxLength: 25 }), async (steps) => {
       await place.clear();
       const model = new Model();
       let log = await place.open();

@@ -36,15 +36,15 @@ const movesWith = (copyMax: number) =>
     return fc.array(move, { maxLength: 5, size: 'max' });
   });
 
-test('[VMOV70] moves fit exactly if some order and some choice of targets works', () => {
-  fc.assert(
+test('[VMOV70] moves fit exactly if some order and some choice of targets works', async () => {
+  await fc.assert(
     fc.property(movesWith(0), (moves) => canPack(moves) === works(moves)),
     { numRuns: 1000 },
   );
 });
 
-test('[VMOV70] moves that free the space of standby copies are never refused if they could work', () => {
-  fc.assert(
+test('[VMOV70] moves that free the space of standby copies are never refused if they could work', async () => {
+  await fc.assert(
     fc.property(movesWith(60), (moves) => canPack(moves) || !works(moves)),
     { numRuns: 1000 },
   );

@@ -135,10 +135,10 @@ test('[DOC100] routes of all tables are reported, and refuse a subnet if the hos
     await assert.doesNotReject(host.refuseOverlap(networkOf(subnet)));
 });
 
-test('a line that is no route does not affect the others', () => {
+test('a line that is no route does not affect the others', async () => {
   const routes = listedRoutes(TABLES);
   const word = fc.oneof(fc.string(), fc.constantFrom(...TABLES.split(/\b/)));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(word), (words) => {
       assert.deepEqual(listedRoutes(`${words.join('')}\n${TABLES}`).slice(-routes.length), routes);
     }),
