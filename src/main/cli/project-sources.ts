@@ -26,6 +26,12 @@ export const invalid = (name: string, error: unknown): unknown =>
     ? new CommandError([`${name} is invalid`, ...error.message.split('\n')])
     : error;
 
+/** What an error calls invalid. A listed stack has files that the command line does not show. */
+export const subjectOf = (name: string, { listed, environment }: FileContext): string => {
+  const stack = listed && environment['COMPOSE_PROJECT_NAME'];
+  return stack ? `stack ${stack}` : name;
+};
+
 /** @throws CommandError if `read` finds errors in this stack's files */
 export function whole<T>(name: string, read: () => T): T {
   try {
@@ -165,7 +171,7 @@ export async function projectSummary(
   terminal: Terminal,
 ): Promise<ProjectSummary> {
   const sources = await projectSources(files, flags, terminal);
-  return whole(sources[0].path, () => readSummary(sources, files.around));
+  return whole(subjectOf(sources[0].path, files.around), () => readSummary(sources, files.around));
 }
 
 /** The top-level keys that select the stack and the cluster. */

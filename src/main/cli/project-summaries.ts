@@ -3,6 +3,7 @@ import type { ProjectSummary } from '../../shared/stack/compose/compose-file.ts'
 import { CommandError } from './command-error.ts';
 import {
   composeFileAbove,
+  defaultListsFor,
   findComposeFiles,
   mayListStacks,
   plainFiles,
@@ -14,19 +15,23 @@ import type { Terminal } from './terminal/terminal.ts';
 export const isExplicit = (flags: ProjectFlags): boolean =>
   (flags['compose-file'] ?? flags['env-file']) !== undefined;
 
-/** Invalid files are only a warning for a command that can do without them. */
+/**
+ * Invalid files are only a warning for a command that can do without them. With `x-skein.stacks` it cannot unless the
+ * user has chosen the cluster, because the current context may be that of another stack.
+ */
 export class Summaries {
   readonly flags: ProjectFlags;
   readonly #terminal: Terminal;
   readonly #isNeeded: boolean;
   readonly #read = new Map<string | undefined, ProjectSummary | undefined>();
   #list: StackList | undefined;
+  #mayHaveList = false;
   #isInvalid = false;
 
   private constructor(flags: ProjectFlags, terminal: Terminal, isNeeded: boolean) {
     this.flags = flags;
     this.#terminal = terminal;
-    this.#isNeeded = isNeeded || isExplicit(flags);
+    this.#isNeeded = isNeeded;
   }
 
   static async open(flags: ProjectFlags, terminal: Terminal, isNeeded = false): Promise<Summaries> {
@@ -35,6 +40,7 @@ export class Summaries {
     const above = findComposeFiles(flags) === undefined ? composeFileAbove() : undefined;
     const listing = above === undefined ? flags : { ...flags, 'compose-file': [above] };
     if (!mayListStacks(listing)) return summaries;
+    summaries.#mayHaveList = true;
     const { readStackList } = await import('./project-sources.ts');
     summaries.#list = await summaries.#unlessInvalid(() => readStackList(listing, terminal));
     return summaries;
@@ -54,9 +60,11 @@ export class Summaries {
     if (this.#read.has(stack)) return this.#read.get(stack);
     const { projectSummary } = await import('./project-sources.ts');
     const listed = list?.summaryFilesOf(list.choose(name));
-    const summary = await this.#unlessInvalid(() =>
-      projectSummary(listed ?? plainFiles(flags), flags, this.#terminal),
-    );
+    const summary = await this.#unlessInvalid(async () => {
+      const read = await projectSummary(listed ?? plainFiles(flags), flags, this.#terminal);
+      if (read.isContextDefault) list?.requireEnvFiles(read.stack);
+      return read;
+    });
     this.#read.set(stack, summary);
     return summary;
   }
@@ -70,11 +78,29 @@ export class Summaries {
     try {
       return await read();
     } catch (error) {
-      if (this.#isNeeded || !(error instanceof CommandError)) throw error;
+      if (isExplicit(this.flags) || !(error instanceof CommandError)) throw error;
+      if (this.#mayHaveList && (this.#isNeeded || this.flags.isClusterChosen !== true)) {
+        const advice =
+          'To go on without these files, use full names of stacks and services, and choose the cluster with --context or --socket';
+        throw new CommandError([...error.lines, advice], error.exitCode);
+      }
+      if (this.#isNeeded) throw error;
       const cause = error.lines.slice(0, 2).join(': ');
       this.#terminal.err(`Warning: the Compose files are ignored: ${cause}\n`);
       this.#isInvalid = true;
       return undefined;
     }
+  }
+}
+
+/** Other files do not choose among listed stacks, as they would by the directory's name. @throws CommandError */
+export async function requireChoice(
+  implied: string,
+  flags: ProjectFlags,
+  terminal: Terminal,
+): Promise<void> {
+  for (const path of defaultListsFor(flags)) {
+    const { list } = await Summaries.open({ 'compose-file': [path] }, terminal);
+    if (list?.has(implied) === true) list.choose(undefined);
   }
 }

@@ -45,6 +45,8 @@ export type ProjectFlags = {
   readonly 'env-file'?: readonly string[] | undefined;
   /** Whether the command is for the project's own cluster of `skein up`. */
   readonly isLocal?: boolean;
+  /** Whether `--context`, `--socket` or their variables choose the cluster. */
+  readonly isClusterChosen?: boolean;
 };
 
 const defaultFileIn = (directory: string): string | undefined =>
@@ -196,6 +198,16 @@ export class StackList {
   summaryFilesOf(stack: string): ProjectFiles {
     if (!this.has(stack)) return this.#files(stack, []);
     return this.#ownFiles(stack, this.#envFilesOf(stack).filter(existsSync));
+  }
+
+  /** @throws CommandError if one of the entry's env files cannot be read */
+  requireEnvFiles(stack: string): void {
+    projectContext({ 'env-file': this.#envFilesOf(stack) });
+  }
+
+  /** @throws CommandError if `--env-file` could not name this file either */
+  refuseOthersEnvFile(stack: string, path: string): void {
+    new StackList(this.#entries, { ...this.#flags, 'env-file': [path] }).summaryFilesOf(stack);
   }
 
   /** `skein up` is for development, so it gets the override file, and an entry's files only if the shell names it. */

@@ -16,7 +16,7 @@ import { printFileNotes } from './deploy/brief-plan.ts';
 import { CommandError } from './command-error.ts';
 import type { Terminal } from './terminal/terminal.ts';
 import { type ProjectFlags, projectFlags } from './project.ts';
-import { invalid, projectSources, stackFiles } from './project-sources.ts';
+import { invalid, projectSources, stackFiles, subjectOf } from './project-sources.ts';
 import { namesText } from './present/plan.ts';
 import {
   type Fetched,
@@ -119,6 +119,7 @@ type Loaded = Pick<ReturnType<typeof loadComposeFiles>, 'active' | 'outside'>;
 
 function envFileWarning({ active, outside }: Loaded, { envFiles }: FileContext): string {
   if (envFiles === undefined || envFiles.some((path) => outside.isDotEnv(path))) return '';
+  if (outside.isForeign('.env')) return '';
   const services = servicesReading(active, (path) => outside.isDotEnv(path));
   if (services.length === 0) return '';
   return (
@@ -152,6 +153,6 @@ export async function wholeProject<T>(
   try {
     return await readWithVariables(project, read);
   } catch (error) {
-    throw invalid(name, error);
+    throw invalid(subjectOf(name, project.around), error);
   }
 }

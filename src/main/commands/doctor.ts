@@ -25,7 +25,14 @@ import { CommandError } from '../cli/command-error.ts';
 import { withCluster } from '../cli/connection.ts';
 import { DEFAULT_PORT, hostPort, nodeFlags } from '../cli/flags/node-flags.ts';
 import { type Column, tableOf } from '../cli/present/table.ts';
-import { contextFlag, type Given, givenIn, requireLocal, select } from '../cli/remote/selection.ts';
+import {
+  contextFlag,
+  type Given,
+  givenIn,
+  isClusterChosen,
+  requireLocal,
+  select,
+} from '../cli/remote/selection.ts';
 import { ShortNames } from '../cli/short-names.ts';
 import { processTerminal, type Terminal } from '../cli/terminal/terminal.ts';
 import { realEnv } from '../env.ts';
@@ -121,7 +128,11 @@ export class DoctorCommand extends Command {
 
   async #production(given: Given, format: string): Promise<void> {
     const selected = (ofFile?: string) => select({ ...given, ofFile });
-    const project = await ShortNames.among([], {}, this.terminal);
+    const project = await ShortNames.among(
+      [],
+      { isClusterChosen: isClusterChosen(given) },
+      this.terminal,
+    );
     const { socket } = await selected(await project.context({}, selected));
     const facts = await withCluster(socket, readFacts);
     const findings = findingsOf(facts);

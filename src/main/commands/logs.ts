@@ -35,7 +35,9 @@ export class SearchLogsCommand extends LogsCommand {
   async run(): Promise<void> {
     const { argv, flags } = await this.parse(SearchLogsCommand);
     const isOpen = flags.stack === undefined && argv.length === 0;
-    const stack = isOpen ? (await Summaries.open(flags, this.terminal)).list?.chosen : flags.stack;
+    const stack = isOpen
+      ? (await Summaries.open(this.withChoice(flags), this.terminal)).list?.chosen
+      : flags.stack;
     await this.showLogs(flags, (show) =>
       this.withTargets({ ...flags, stack }, argv.map(String), (cluster, references) =>
         show(cluster, { references, stack }),

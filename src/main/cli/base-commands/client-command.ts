@@ -13,11 +13,13 @@ import {
   contextFlag,
   type Given,
   givenIn,
+  isClusterChosen,
   isReading,
   requireLocal,
   select,
   type Selection,
 } from '../remote/selection.ts';
+import type { ProjectFlags } from '../project.ts';
 import { type NameForm, ShortNames, type Word } from '../short-names.ts';
 import { processTerminal, type Terminal } from '../terminal/terminal.ts';
 
@@ -191,7 +193,12 @@ export abstract class ClientCommand extends OutputCommand {
   /** Replaces the short names in place. Returns the socket of the cluster, which they can select. */
   async #expandNames(parsed: Parsed): Promise<string> {
     const words = namingWords(parsed, this.#names);
-    const short = await ShortNames.among(words, {}, this.terminal, this.stacksIn(parsed));
+    const short = await ShortNames.among(
+      words,
+      this.withChoice({}),
+      this.terminal,
+      this.stacksIn(parsed),
+    );
     const context = await short.context({}, (ofFile) => this.selection(ofFile));
     const { socket } = await this.selectCluster(context);
     if (short.isEmpty) return socket;
@@ -209,6 +216,11 @@ export abstract class ClientCommand extends OutputCommand {
     const { names = {} }: { readonly name: string; readonly names?: typeof ClientCommand.names } =
       this.ctor;
     return names;
+  }
+
+  /** The flags for `Summaries` and `ShortNames`. */
+  protected withChoice(flags: ProjectFlags): ProjectFlags {
+    return { ...flags, isClusterChosen: isClusterChosen(this.#given) };
   }
 
   protected selection(ofFile?: string): Promise<Selection> {

@@ -4,7 +4,7 @@ import { ClientCommand } from './client-command.ts';
 import { CommandError, ExitCode } from '../command-error.ts';
 import { type Clients, withCluster } from '../connection.ts';
 import { type ProjectFlags, stackOfShell } from '../project.ts';
-import { isExplicit, Summaries } from '../project-summaries.ts';
+import { isExplicit, requireChoice, Summaries } from '../project-summaries.ts';
 import type { Selection } from '../remote/selection.ts';
 import { ShortNames, type Word } from '../short-names.ts';
 
@@ -26,8 +26,14 @@ export abstract class ProjectCommand extends ClientCommand {
     name: string | undefined,
     isAnyOwn = flags['compose-file'] !== undefined,
   ): Promise<StackSelection> {
-    const summaries = await Summaries.open(flags, this.terminal, name === undefined);
+    const summaries = await Summaries.open(
+      this.withChoice(flags),
+      this.terminal,
+      name === undefined,
+    );
     const project = await summaries.of(name);
+    if (name === undefined && project !== undefined)
+      await requireChoice(project.stack, flags, this.terminal);
     const stack = name ?? project?.stack;
     if (stack === undefined) {
       throw new CommandError(
@@ -51,7 +57,7 @@ export abstract class ProjectCommand extends ClientCommand {
   ): Promise<StackSelection> {
     if (name === undefined || flags['compose-file'] !== undefined)
       return this.selectStack(flags, name);
-    const short = await ShortNames.among([], flags, this.terminal, [name]);
+    const short = await ShortNames.among([], this.withChoice(flags), this.terminal, [name]);
     const context = await short.context(flags, (ofFile) => this.selection(ofFile));
     return { socket: (await this.selectCluster(context)).socket, stack: name };
   }
@@ -65,7 +71,12 @@ export abstract class ProjectCommand extends ClientCommand {
     const words = targets.map((target): Word =>
       typeof target === 'string' ? { form: 'service', text: target } : target,
     );
-    const short = await ShortNames.among(words, flags, this.terminal, this.stacksIn({ flags }));
+    const short = await ShortNames.among(
+      words,
+      this.withChoice(flags),
+      this.terminal,
+      this.stacksIn({ flags }),
+    );
     const context = await short.context(flags, (ofFile) => this.selection(ofFile));
     const selection = await this.selectCluster(context);
     return withCluster(selection.socket, async (cluster) => {

@@ -95,6 +95,11 @@ export async function select(
   return ofContext((await contexts()).current, '"skein context use"');
 }
 
+/** Whether a flag or variable decides, so that neither the files nor the current context matter. */
+export const isClusterChosen = ({ socket, context }: Given): boolean =>
+  (socket ?? context) !== undefined ||
+  Boolean(process.env['SKEIN_SOCKET'] || process.env['SKEIN_CONTEXT']);
+
 type Token = { readonly type: string; readonly flag?: string; readonly input: string };
 
 /** The flags as they were typed. oclif's own result does not distinguish `--socket` from its variable and default. */

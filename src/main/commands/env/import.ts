@@ -12,6 +12,7 @@ import { yesFlag } from '../../cli/confirm.ts';
 import { argument } from '../../cli/flags/arguments.ts';
 import { machine } from '../../cli/machine.ts';
 import { whole } from '../../cli/project-sources.ts';
+import { Summaries } from '../../cli/project-summaries.ts';
 
 /** Its references are looked up among the file's literal values. */
 function projectNameIn(all: ReadonlyMap<string, Definition>): string | undefined {
@@ -52,6 +53,10 @@ export class EnvImportCommand extends VariablesCommand {
     if (definitions.length === 0)
       throw new CommandError(`cannot import ${source.path}: it has no variables to store`);
     const selection = await this.selectVariables(flags);
+    if (args.file !== '-') {
+      const { list } = await Summaries.open(this.withChoice(flags), this.terminal);
+      list?.refuseOthersEnvFile(selection.stack, args.file);
+    }
     const meant = flags.stack ?? (projectNameIn(all) || selection.stack);
     if (meant !== selection.stack) {
       throw new CommandError(

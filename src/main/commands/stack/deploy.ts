@@ -27,7 +27,7 @@ import { argumentDangers, recordedArguments } from '../../cli/deploy/build-argum
 import { withInterruptibleLock } from '../../cli/deploy/interruptible-lock.ts';
 import { planOf } from '../../cli/present/plan.ts';
 import { releaseText } from '../../cli/present/releases.ts';
-import type { ProjectFlags } from '../../cli/project.ts';
+import { mayListStacks, type ProjectFlags } from '../../cli/project.ts';
 import { intendedProject, refuseUnnamedOverride } from '../../cli/project-sources.ts';
 import { requireUnchanged } from '../../cli/project-variables.ts';
 import { imagesFromFlag, promotedRelease, withImagesOf } from '../../cli/deploy/promotion.ts';
@@ -175,6 +175,9 @@ export class StackDeployCommand extends ClientCommand {
     flags: ProjectFlags,
   ): Promise<DeployTarget | undefined> {
     const project = intendedProject(flags, name);
+    // The current context may be that of another listed stack.
+    if (project === undefined && mayListStacks(flags) && !this.withChoice(flags).isClusterChosen)
+      return undefined;
     const stack = name ?? project?.stack;
     const { socket, addresses } = await this.selection(project?.context);
     // A jump host or an SSH agent can prompt even in batch mode, and a person should see a typo at once.

@@ -1,7 +1,7 @@
 /** `x-skein.stacks`: one project's directory, and several stacks. */
 import assert from 'node:assert/strict';
-import { mkdir, rm, symlink } from 'node:fs/promises';
-import { basename } from 'node:path';
+import { mkdir, rm, symlink, writeFile } from 'node:fs/promises';
+import { basename, dirname } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { tryRun } from '../../../../test/support/run.ts';
 import { SKEIN } from '../../../../test/support/skein-command.ts';
@@ -10,6 +10,7 @@ import { readComposeFiles } from '../../../shared/stack/compose/compose-file.ts'
 import { keyFilesOf } from '../../cli/key-files/key-files.ts';
 import { machine } from '../../cli/machine.ts';
 import { fileSource, intendedProject } from '../../cli/project-sources.ts';
+import { contextsFile } from '../../cli/remote/contexts.ts';
 import { ShortNames, type Word } from '../../cli/short-names.ts';
 import { desiredStack } from '../../cli/stack-files.ts';
 import { FakeTerminal, openControlSocket } from '../../cli/testing/control-socket.ts';
@@ -52,7 +53,7 @@ async function enter(t: TestContext, services: readonly Implementation[] = []) {
     );
     return [image, ...env.toSorted()].join(' ');
   };
-  return { ...project, running };
+  return { ...project, running, socket: path };
 }
 
 test('[MNG230] [MNG231] [MNG232] staging and production deploy by name, beside an override for development', async (t) => {
@@ -136,6 +137,19 @@ test('[MNG230] flags add to an entry, and the printed file is that stack alone',
   assert.equal(await config(...files), byName);
   assert.match(await config(...files, '-c', 'compose.override.yaml'), /DEV/);
   assert.equal(await config('-c', await write('printed.yaml', byName)), byName);
+});
+
+test("[MNG232] the directory's name does not choose the stack for an unlisted file", async (t) => {
+  const { run, write } = await enter(t);
+  await mkdir('shop');
+  await write('shop/compose.yaml', composeFile());
+  await write('shop/extra.yaml', 'services: { web: { image: web } }');
+  process.chdir('shop');
+  for (const name of ['env:ls', 'rollback'] as const)
+    await assert.rejects(run(name, ['-c', 'extra.yaml']), /cannot choose a stack/);
+  await run('env:ls', ['-c', 'extra.yaml', '--stack', 'shop']);
+  await write('shop/extra.yaml', 'name: other\nservices: { web: { image: web } }');
+  await run('env:ls', ['-c', 'extra.yaml']);
 });
 
 test('[MNG232] no env file chooses the stack', async (t) => {
@@ -314,6 +328,74 @@ test("[MNG234] a listed stack's name, and the names of its objects, select its c
   process.chdir('..');
   await write('compose.yaml', composeFile({ more: 'broken: [' }));
   assert.equal(intendedProject({}, 'shop-staging')?.context, 'test');
+});
+
+test('[MNG234] invalid files stop a command, unless the user has chosen the cluster', async (t) => {
+  const { run, write, socket, path } = await enter(t);
+  await run('deploy', [...DEPLOY, 'shop-staging']);
+  await using unchosen = await openProject();
+  // Even if the test fails, it reaches no cluster of this machine's user.
+  using shell = new DisposableStack();
+  shell.use(inShell('XDG_CONFIG_HOME', path));
+  await mkdir(dirname(contextsFile()));
+  await writeFile(contextsFile(), '[');
+  const message = /choose the cluster with --context or --socket$/;
+  for (const [file, text, cause] of [
+    ['staging.env', 'TAG="open', /^stack shop-staging is invalid\n.*staging.env:1/],
+    ['staging.yaml', 'services: [', /^stack shop-staging is invalid\nstaging.yaml:1/],
+    ['staging.yaml', undefined, /^cannot read the Compose file staging.yaml/],
+    ['compose.yaml', composeFile({ more: 'broken: [' }), /^compose.yaml is invalid/],
+  ] as const) {
+    await (text === undefined ? rm(file) : write(file, text));
+    for (const [name, ...words] of [
+      ['env:set', '--stack', 'shop-staging', 'A'],
+      ['rollback', 'shop-staging'],
+      ['service:scale', 'shop-staging_db=2'],
+      ['stack:services', 'shop-staging'],
+    ] as const)
+      await assert.rejects(unchosen.run(name, words), { message });
+    await assert.rejects(run('rollback', ['--env-file', 'staging.env', 'shop-staging']), {
+      message: cause,
+    });
+    assert.match((await run('stack:history', ['shop-staging'])).stderr, /files are ignored/);
+    using chosen = new DisposableStack();
+    chosen.use(choose('shop-staging'));
+    await assert.rejects(run('stack:config'), { message: cause });
+    for (const name of ['service:ls', 'rollback', 'logs'] as const)
+      await assert.rejects(unchosen.run(name), { message });
+    chosen.use(inShell('SKEIN_SOCKET', socket));
+    assert.match((await unchosen.run('service:ls')).stdout, /shop-staging_db/);
+    await write('staging.env', 'TAG=staging');
+  }
+});
+
+test("[MNG234] an absent env file does not leave the context to a variable's default", async (t) => {
+  const { write } = await enter(t);
+  await rm('staging.env');
+  for (const context of ['${CLUSTER:-production}', 'production${CLUSTER}']) {
+    await write('staging.yaml', `x-skein: { context: "${context}" }`);
+    await assert.rejects(contextOf([], 'shop-staging'), /cannot read the env file staging.env/);
+  }
+  await write('staging.env', '');
+  assert.equal(await contextOf([], 'shop-staging'), 'production');
+});
+
+test("[MNG236] env import refuses another entry's env file", async (t) => {
+  const { run, write } = await enter(t);
+  using _ = choose('shop');
+  await assert.rejects(run('env:import', ['staging.env']), /it belongs to shop-staging\./);
+  assert.equal((await run('env:ls', ['-q'])).stdout, '');
+  await run('env:import', ['--stack', 'shop-staging', 'staging.env']);
+  await run('env:import', [await write('other.env', 'A=1')]);
+  assert.equal((await run('env:ls', ['-q'])).stdout, 'A\n');
+});
+
+test('[MNG233] an absent optional .env causes no warning', async (t) => {
+  const { run, write } = await enter(t);
+  const db = `${DB}, env_file: [{ path: .env, required: false }]`;
+  await write('compose.yaml', composeFile({ db }));
+  await rm('.env');
+  assert.doesNotMatch((await run('deploy', [...DEPLOY, 'shop-staging'])).stderr, /values of .env/);
 });
 
 const local = async (): Promise<string> => {

@@ -242,6 +242,8 @@ export type ProjectSummary = {
   readonly context: string | undefined;
   /** Whether the files have `x-skein.variables: cluster`. */
   readonly usesStoredVariables: boolean;
+  /** Whether the context has a variable that is not set, and which an absent env file may set. */
+  readonly isContextDefault: boolean;
   /** The objects' names in the cluster, by their keys in the files, in any profile. */
   readonly names: Readonly<
     Record<'services' | 'networks' | 'volumes' | 'secrets' | 'configs', ReadonlyMap<string, string>>
@@ -282,7 +284,16 @@ export function readSummary(sources: Sources, around: FileContext): ProjectSumma
     secrets: new Map(namesOf('secrets')),
     configs: new Map(namesOf('configs')),
   };
-  return { stack, context, usesStoredVariables: offline.stored.isRequested, names };
+  const written = treeAt(tree, ['x-skein', 'context']);
+  const uses = written === undefined ? [] : outside.uses.at(written.place);
+  const isContextDefault = uses.some(({ fallback }) => fallback !== undefined);
+  return {
+    stack,
+    context,
+    isContextDefault,
+    usesStoredVariables: offline.stored.isRequested,
+    names,
+  };
 }
 
 /** Such an object has no short name, because a guess could name another object. */
