@@ -74,6 +74,7 @@ export const clusterOverCalls = (calls: Calls, clock: Clock): Cluster => ({
   metrics: client(calls, 'Metrics'),
   operations: client(calls, 'Operations'),
   operator: client(calls, 'Operator'),
+  previews: client(calls, 'Previews'),
   problems: client(calls, 'Problems'),
   releases: client(calls, 'Releases'),
   registries: client(calls, 'Registries'),

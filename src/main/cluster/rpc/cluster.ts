@@ -31,6 +31,7 @@ const SERVICE_NAMES = {
   mounts: 'Mounts',
   operations: 'Operations',
   operator: 'Operator',
+  previews: 'Previews',
   problems: 'Problems',
   releases: 'Releases',
   registries: 'Registries',

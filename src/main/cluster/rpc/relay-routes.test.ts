@@ -115,6 +115,8 @@ test('everything that writes, and what only a leader runs, goes to the leader', 
       control.filter((name) => !/\.(?:Create|Update|Remove)[A-Z]/.test(name)),
       [
         'Operator',
+        'Previews.ClaimPreview',
+        'Previews.MakeOrdinary',
         'Releases.BeginRelease',
         'Releases.LockStack',
         'Releases.MakeRoom',

@@ -371,6 +371,12 @@ import {
   SetUnlockKeyResponse,
 } from './operator.ts';
 import {
+  ListPreviewsRequest,
+  ListPreviewsResponse,
+  PreviewRequest,
+  PreviewResponse,
+} from './previews.ts';
+import {
   ListProblemsRequest,
   ListServiceConditionsRequest,
   ProblemList,
@@ -2239,6 +2245,35 @@ export const SERVICES = {
       path: '/skein.v1.Operator/SetUnlockKey',
       request: SetUnlockKeyRequest,
       response: SetUnlockKeyResponse,
+      requestStream: false,
+      responseStream: false,
+      roles: ['swarm-manager'],
+      access: 'admin',
+    },
+  },
+  Previews: {
+    ListPreviews: {
+      path: '/skein.v1.Previews/ListPreviews',
+      request: ListPreviewsRequest,
+      response: ListPreviewsResponse,
+      requestStream: false,
+      responseStream: false,
+      roles: ['swarm-manager'],
+      access: 'viewer',
+    },
+    ClaimPreview: {
+      path: '/skein.v1.Previews/ClaimPreview',
+      request: PreviewRequest,
+      response: PreviewResponse,
+      requestStream: false,
+      responseStream: false,
+      roles: ['swarm-manager'],
+      access: 'deployer',
+    },
+    MakeOrdinary: {
+      path: '/skein.v1.Previews/MakeOrdinary',
+      request: PreviewRequest,
+      response: PreviewResponse,
       requestStream: false,
       responseStream: false,
       roles: ['swarm-manager'],

@@ -22,11 +22,12 @@ export type ApiToken = {
   readonly sshKey: string;
   readonly hosts: readonly string[];
   readonly imagesFrom: readonly string[];
+  readonly maxStacks: number;
   readonly hasExpired: boolean;
   readonly isHeld: boolean;
 };
 
-const KNOWN_ApiToken: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 56, 57]);
+const KNOWN_ApiToken: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 56, 57]);
 export const ApiToken: Codec<ApiToken> = {
   name: 'skein.v1.ApiToken',
   create(init: Init<ApiToken> = {}): ApiToken {
@@ -41,6 +42,7 @@ export const ApiToken: Codec<ApiToken> = {
       sshKey: init.sshKey ?? '',
       hosts: [...(init.hosts ?? [])],
       imagesFrom: [...(init.imagesFrom ?? [])],
+      maxStacks: init.maxStacks ?? 0,
       hasExpired: init.hasExpired ?? false,
       isHeld: init.isHeld ?? false,
     };
@@ -56,6 +58,10 @@ export const ApiToken: Codec<ApiToken> = {
     if (m.hasExpired !== false) {
       w.bool(m.hasExpired);
       w.varint(448);
+    }
+    if (m.maxStacks !== 0) {
+      w.varint(m.maxStacks);
+      w.varint(88);
     }
     for (let i = m.imagesFrom.length - 1; i >= 0; i -= 1) {
       w.string(m.imagesFrom[i]!);
@@ -114,6 +120,7 @@ export const ApiToken: Codec<ApiToken> = {
     let _sshKey: string = '';
     const _hosts: string[] = [];
     const _imagesFrom: string[] = [];
+    let _maxStacks: number = 0;
     let _hasExpired: boolean = false;
     let _isHeld: boolean = false;
     while (r.position < end) {
@@ -151,6 +158,9 @@ export const ApiToken: Codec<ApiToken> = {
         case 82:
           _imagesFrom.push(r.string());
           break;
+        case 88:
+          _maxStacks = r.uint32();
+          break;
         case 448:
           _hasExpired = r.bool();
           break;
@@ -172,6 +182,7 @@ export const ApiToken: Codec<ApiToken> = {
       sshKey: _sshKey,
       hosts: _hosts,
       imagesFrom: _imagesFrom,
+      maxStacks: _maxStacks,
       hasExpired: _hasExpired,
       isHeld: _isHeld,
     };
@@ -250,10 +261,11 @@ export type CreateTokenRequest = {
   readonly sshKey: string;
   readonly hosts: readonly string[];
   readonly imagesFrom: readonly string[];
+  readonly maxStacks: number;
   readonly publicKey: string;
 };
 
-const KNOWN_CreateTokenRequest: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8, 75]);
+const KNOWN_CreateTokenRequest: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8, 9, 75]);
 export const CreateTokenRequest: Codec<CreateTokenRequest> = {
   name: 'skein.v1.CreateTokenRequest',
   create(init: Init<CreateTokenRequest> = {}): CreateTokenRequest {
@@ -266,6 +278,7 @@ export const CreateTokenRequest: Codec<CreateTokenRequest> = {
       sshKey: init.sshKey ?? '',
       hosts: [...(init.hosts ?? [])],
       imagesFrom: [...(init.imagesFrom ?? [])],
+      maxStacks: init.maxStacks ?? 0,
       publicKey: init.publicKey ?? '',
     };
   },
@@ -276,6 +289,10 @@ export const CreateTokenRequest: Codec<CreateTokenRequest> = {
     if (m.publicKey !== '') {
       w.string(m.publicKey);
       w.varint(602);
+    }
+    if (m.maxStacks !== 0) {
+      w.varint(m.maxStacks);
+      w.varint(72);
     }
     for (let i = m.imagesFrom.length - 1; i >= 0; i -= 1) {
       w.string(m.imagesFrom[i]!);
@@ -322,6 +339,7 @@ export const CreateTokenRequest: Codec<CreateTokenRequest> = {
     let _sshKey: string = '';
     const _hosts: string[] = [];
     const _imagesFrom: string[] = [];
+    let _maxStacks: number = 0;
     let _publicKey: string = '';
     while (r.position < end) {
       const tag = r.tag();
@@ -351,6 +369,9 @@ export const CreateTokenRequest: Codec<CreateTokenRequest> = {
         case 66:
           _imagesFrom.push(r.string());
           break;
+        case 72:
+          _maxStacks = r.uint32();
+          break;
         case 602:
           _publicKey = r.string();
           break;
@@ -367,6 +388,7 @@ export const CreateTokenRequest: Codec<CreateTokenRequest> = {
       sshKey: _sshKey,
       hosts: _hosts,
       imagesFrom: _imagesFrom,
+      maxStacks: _maxStacks,
       publicKey: _publicKey,
     };
   },

@@ -1,0 +1,26 @@
+/** The client's calls for previews. */
+import { Code, unless } from '../rpc/errors.ts';
+import { PREVIEW_HEADER } from '../rpc/preview-header.ts';
+import type { CallOptions } from '../rpc/service.ts';
+import type { Preview } from '../wire/gen/previews.ts';
+import type { Cluster } from './cluster.ts';
+import { requireFeature } from './features.ts';
+
+/** The options of a call that names this preview. */
+export const inPreview = (stack: string, options: CallOptions = {}): CallOptions => ({
+  ...options,
+  metadata: { ...options.metadata, [PREVIEW_HEADER]: stack },
+});
+
+/** Ordered by name. Empty if the manager is older than previews. */
+export const listPreviews = async (
+  { previews }: Pick<Cluster, 'previews'>,
+  pattern = '',
+): Promise<readonly Preview[]> =>
+  (await unless(Code.UNIMPLEMENTED, previews.ListPreviews({ pattern })))?.previews ?? [];
+
+/** Comes before a deploy's first write, such as the push of an image. */
+export async function claimPreview(cluster: Cluster, stack: string): Promise<void> {
+  await requireFeature(cluster, 'previews', 'managers');
+  await cluster.previews.ClaimPreview({ stack }, inPreview(stack));
+}
