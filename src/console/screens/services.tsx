@@ -1,7 +1,12 @@
 /** The first screen: problems, then every service by stack. */
 import type { VNode } from 'preact';
 import { useMemo } from 'preact/hooks';
-import type { ReleaseRow, ServiceRow, ServicesView } from '../../shared/console/views.ts';
+import type {
+  PreviewRow,
+  ReleaseRow,
+  ServiceRow,
+  ServicesView,
+} from '../../shared/console/views.ts';
 import { useView } from '../api/live.ts';
 import { refusalOf } from '../api/session.ts';
 import { logsAddress, serviceAddress, stackAddress } from '../lib/address.ts';
@@ -100,9 +105,20 @@ export const ServiceTable = ({ rows }: { readonly rows: readonly ServiceRow[] })
   </Table>
 );
 
-type StackProps = { stack: string; rows: readonly ServiceRow[]; release: ReleaseRow | undefined };
+export const PreviewAge = ({ preview }: { readonly preview: PreviewRow }): VNode => (
+  <span class="tag">
+    Preview, created <Ago ms={preview.createdAt} />
+  </span>
+);
 
-const Stack = ({ stack, rows, release }: StackProps): VNode => (
+type StackProps = {
+  stack: string;
+  rows: readonly ServiceRow[];
+  release: ReleaseRow | undefined;
+  preview: PreviewRow | undefined;
+};
+
+const Stack = ({ stack, rows, release, preview }: StackProps): VNode => (
   <tbody>
     <tr class="group">
       <th scope="rowgroup" colSpan={COLUMNS.length}>
@@ -115,6 +131,7 @@ const Stack = ({ stack, rows, release }: StackProps): VNode => (
               {visible(stack)}
             </Link>
           )}
+          {preview && <PreviewAge preview={preview} />}
           {release && <ReleaseSummary release={release} />}
           {stack !== '' && refusalOf('logs') === undefined && (
             <Link class="aside" to={logsAddress({ stack })} label={`Logs of stack ${stack}`}>
@@ -130,7 +147,7 @@ const Stack = ({ stack, rows, release }: StackProps): VNode => (
   </tbody>
 );
 
-function List({ view }: { readonly view: ServicesView }): VNode {
+function NoServices({ view }: { readonly view: ServicesView }): VNode {
   if (view.serviceCount === 0) {
     return (
       <Empty icon="stack" title="No services yet">
@@ -144,25 +161,53 @@ function List({ view }: { readonly view: ServicesView }): VNode {
       </Empty>
     );
   }
-  if (view.paging.total === 0) {
-    return (
-      <Empty icon="search" title="No service matches the filter">
-        <p>Each word must occur in a service's name, stack or image.</p>
-        <button onClick={() => setParameters({ q: '', page: '' })}>Clear the filter</button>
-      </Empty>
-    );
-  }
   return (
-    <Table label="Services" class="services" columns={COLUMNS}>
-      {[...Map.groupBy(view.services, ({ stack }) => stack)].map(([stack, rows]) => (
-        <Stack
-          key={stack}
-          stack={stack}
-          rows={rows}
-          release={view.releases?.find((each) => each.stack === stack)}
-        />
-      ))}
-    </Table>
+    <Empty icon="search" title="No service matches the filter">
+      <p>Each word must occur in a service's name, stack or image.</p>
+      <button onClick={() => setParameters({ q: '', page: '' })}>Clear the filter</button>
+    </Empty>
+  );
+}
+
+function Lists({ view }: { readonly view: ServicesView }): VNode {
+  const rows = Map.groupBy(view.services, ({ stack }) => stack);
+  const previews = new Map(view.previews.map((each) => [each.stack, each]));
+  // A preview may have no services, after a failed deploy or removal.
+  const isWhole = view.services.length === view.serviceCount;
+  const table = (label: string, first: string, stacks: readonly string[]) =>
+    stacks.length > 0 && (
+      <div class="card">
+        <Table label={label} class="services" columns={[[first, 'c-name'], ...COLUMNS.slice(1)]}>
+          {stacks.map((stack) => (
+            <Stack
+              key={stack}
+              stack={stack}
+              rows={rows.get(stack) ?? []}
+              release={view.releases?.find((each) => each.stack === stack)}
+              preview={previews.get(stack)}
+            />
+          ))}
+        </Table>
+      </div>
+    );
+  return (
+    <>
+      {view.paging.total === 0 && (
+        <div class="card">
+          <NoServices view={view} />
+        </div>
+      )}
+      {table(
+        'Services',
+        'Service',
+        [...rows.keys()].filter((stack) => !previews.has(stack)),
+      )}
+      {table(
+        'Previews',
+        'Previews',
+        [...previews.keys()].filter((stack) => isWhole || rows.has(stack)),
+      )}
+    </>
   );
 }
 
@@ -197,9 +242,7 @@ export function ServicesScreen({ parameters }: { readonly parameters: URLSearchP
           <>
             <Outages outages={view.outages} />
             <Problems problems={view.problems} total={view.problemCount} />
-            <div class="card">
-              <List view={view} />
-            </div>
+            <Lists view={view} />
             <Pager paging={view.paging} />
             <Notes notes={view.notes} />
           </>

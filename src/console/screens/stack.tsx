@@ -14,7 +14,7 @@ import { Empty } from '../ui/states.tsx';
 import { Addresses } from './addresses.tsx';
 import { Progress } from './deploy-progress.tsx';
 import { Releases, ReleaseSummary, Rollback } from './releases.tsx';
-import { ServiceTable } from './services.tsx';
+import { PreviewAge, ServiceTable } from './services.tsx';
 
 const Content = ({ view }: { readonly view: ServicesView }): VNode => (
   <>
@@ -41,6 +41,7 @@ export function StackScreen({ name, parameters }: Props): VNode {
   const live = useView({ view: 'stack', name, offset: offsetOf(parameters) });
   const [progress, setProgress] = useState<{ run: Run; command: string }>();
   const current = live.view?.releases?.find(({ isCurrent }) => isCurrent);
+  const [preview] = live.view?.previews ?? [];
   const asked = parameters.get('rollback');
   const start = (plan: string, command: string): void => {
     void runPlan(plan, (run) => setProgress({ run, command }));
@@ -54,6 +55,7 @@ export function StackScreen({ name, parameters }: Props): VNode {
           <Link to="/">Services</Link>
         </nav>
         <h1>{visible(name)}</h1>
+        {preview && <PreviewAge preview={preview} />}
         {current && <ReleaseSummary release={current} />}
         <div class="actions">
           <Link class="button" to={logsAddress({ stack: name })} label="Logs of the stack">

@@ -192,6 +192,11 @@ export type ServiceRow = {
   readonly used: Amounts;
 };
 
+export type PreviewRow = {
+  readonly stack: string;
+  readonly createdAt: number | null;
+};
+
 export type ServicesView = {
   /** Expendable stacks are last. The filter does not apply to them. */
   readonly outages: readonly OutageRow[];
@@ -199,8 +204,10 @@ export type ServicesView = {
   readonly problems: readonly ProblemEntryRow[];
   /** The number of entries. Null while the problems are unknown. */
   readonly problemCount: number | null;
-  /** By stack, then name. Services outside a stack come last. */
+  /** By stack, then name. Services outside a stack come next, and those of previews last. */
   readonly services: readonly ServiceRow[];
+  /** All of them, or the single stack if it is one. The filter does not apply to them. */
+  readonly previews: readonly PreviewRow[];
   readonly paging: Paging;
   /** Newest first: all of a single stack, and otherwise the one that each stack runs. Null while unknown. */
   readonly releases: readonly ReleaseRow[] | null;

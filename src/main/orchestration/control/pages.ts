@@ -13,6 +13,7 @@ import { type Service, Task } from '../../../shared/wire/gen/objects.ts';
 import { implement, type Implementation } from '../../cluster/rpc/service.ts';
 import type { Store } from '../../cluster/store/transaction.ts';
 import type { TaskRow, View } from '../../cluster/store/view.ts';
+import { PREVIEWS } from '../../workloads/previews/stored.ts';
 import { BriefTasks } from './brief-task.ts';
 import { containerOf } from '../../../shared/spec/edit.ts';
 
@@ -47,7 +48,12 @@ function servicePage(view: View, { stack, filter, offset }: ListServicePageReque
     throw invalidArgument(`the filter is longer than the limit of ${FILTER_LENGTH_MAX} characters`);
   }
   const matches = wordFilter(filter);
-  const all = inOrder(view).filter((each) => stack === '' || each.stack === stack);
+  const previewNames = new Set(PREVIEWS.all(view).map(({ value }) => value.stack));
+  const { ordinary = [], previews = [] } = Object.groupBy(
+    inOrder(view).filter((each) => stack === '' || each.stack === stack),
+    (each) => (previewNames.has(each.stack) ? 'previews' : 'ordinary'),
+  );
+  const all = [...ordinary, ...previews];
   const { rows, paging } = pageOf(
     filter === '' ? all : all.filter((each) => matches(fieldsOf(each))),
     offset,

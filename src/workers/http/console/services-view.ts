@@ -1,6 +1,7 @@
 /** The views of all services, and of those of one stack. */
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import { serviceRows } from '../../../shared/client/lists.ts';
+import { listPreviews } from '../../../shared/client/previews.ts';
 import { pageOf } from '../../../shared/console/paging.ts';
 import type { ServicesView } from '../../../shared/console/views.ts';
 import {
@@ -13,7 +14,7 @@ import type { GetUsageResponse } from '../../../shared/wire/gen/usage.ts';
 import { Application, releaseRow } from './application.ts';
 import { currentRow, type ListQuery, notesOf, Problems, USAGE_MS } from './list-views.ts';
 import { outageRows, problemRows } from './problem-rows.ts';
-import { isOut, serviceRow } from './rows.ts';
+import { isOut, serviceRow, timeOf } from './rows.ts';
 import type { ViewContext, ViewSource } from './shared-view.ts';
 import { SideData } from './side-data.ts';
 
@@ -60,10 +61,11 @@ export function servicesView(
   return {
     scope: () => ({ kinds: ['service', 'task', 'node'] }),
     read: async (cluster) => {
-      const [page] = await Promise.all([
+      const [page, previews] = await Promise.all([
         'name' in query
           ? stackPage(cluster, query)
           : cluster.pages.ListServicePage(query, { signal: context.signal }),
+        listPreviews(cluster),
         problems.follow(cluster),
       ]);
       application.refresh(cluster, page.services, stack);
@@ -89,6 +91,9 @@ export function servicesView(
             const { id } = row.service;
             return serviceRow(currentRow(context, row), used.get(id), application.of(row.service));
           }),
+          previews: previews
+            .filter(isOwn)
+            .map((each) => ({ stack: each.stack, createdAt: timeOf(each.createdAt) })),
           releases: (releases && !stack ? runningOf(releases) : releases)?.map(releaseRow) ?? null,
           paging: { offset: page.offset, total: page.matching },
           serviceCount: page.total,
