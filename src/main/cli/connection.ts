@@ -7,6 +7,7 @@ import { Channel } from '../cluster/rpc/client.ts';
 import { clusterOver } from '../cluster/rpc/cluster.ts';
 import { DialError } from '../../shared/rpc/errors.ts';
 import { CommandError } from './command-error.ts';
+import { commandHeaders } from './named-stack.ts';
 import type { Reached, Remote } from '../cluster/ssh/dialer.ts';
 import { isRemoteSocket, remoteOf } from './remote/selection.ts';
 import { checkedControl } from '../../shared/client/features.ts';
@@ -17,7 +18,7 @@ export type Clients = Cluster & WithAccess & WithUploads;
 export class NoManagerError extends CommandError {}
 
 const clientsOf = (channel: Channel): Clients =>
-  clusterOver(channel, checkedControl(clusterOver(channel)));
+  clusterOver(channel.withHeaders(commandHeaders()), checkedControl(clusterOver(channel)));
 
 /**
  * Like `withCluster`, over SSH. `reached` returns the host of the latest connection.

@@ -9,6 +9,7 @@ import { ConfigError } from '../../shared/stack/problems.ts';
 import { FILE_BYTES_MAX } from '../../shared/stack/source/limits.ts';
 import { CommandError, ExitCode, reading } from './command-error.ts';
 import { machine } from './machine.ts';
+import { namePreview } from './named-stack.ts';
 import {
   defaultListsFor,
   findComposeFiles,
@@ -99,14 +100,17 @@ export async function readStackList(
   return list;
 }
 
-/** The files of a command that reads the services. @param exitCode if there are none @throws CommandError */
+/** The files of a command that reads the services. If they are a preview's, its calls name that. @param exitCode if there are none @throws CommandError */
 export async function stackFiles(
   flags: ProjectFlags,
   name: string | undefined,
   terminal: Terminal,
   exitCode?: ExitCode,
 ): Promise<ProjectFiles> {
-  return (await readStackList(flags, terminal))?.filesOf(name) ?? plainFiles(flags, exitCode);
+  const list = await readStackList(flags, terminal);
+  const files = list?.filesOf(name) ?? plainFiles(flags, exitCode);
+  if (files.preview !== undefined) namePreview(files.preview);
+  return files;
 }
 
 /** The files that `COMPOSE_FILE` names, in the environment or in the env file of the project at `path`. */

@@ -1,6 +1,8 @@
 /** Reads a project's files with the variables that its cluster stores, if the files ask for those. */
 import type { Cluster } from '../../shared/client/cluster.ts';
 import { listVariables, readVariables } from '../../shared/client/variables.ts';
+import { shellQuote } from '../../shared/kit/shell-quote.ts';
+import { patternOf } from '../../shared/model/previews.ts';
 import { hasCode, Code } from '../../shared/rpc/errors.ts';
 import type { DesiredCluster } from '../../shared/stack/cluster-file.ts';
 import { readSummary } from '../../shared/stack/compose/compose-file.ts';
@@ -21,6 +23,8 @@ export type Reading = {
   readonly around: FileContext;
   /** The stack, if the command names it. */
   readonly name: string | undefined;
+  /** Its name, if it is a preview. */
+  readonly preview?: string;
   readonly cluster: VariablesCluster;
   /**
    * `needed`: connects only if the result depends on a stored value. `always`: also to find conflicts, or that the
@@ -36,17 +40,22 @@ export type Fetched = {
   readonly stored: StoredVariables;
 };
 
-async function fetchFrom(cluster: Cluster, stack: string, { fetch }: Reading): Promise<Fetched> {
+/** The value of `--stack` with which `skein env` changes the stack's variables. */
+const ownerOf = (stack: string, { preview }: Reading): string =>
+  shellQuote(patternOf(preview ?? '') ?? stack);
+
+async function fetchFrom(cluster: Cluster, stack: string, reading: Reading): Promise<Fetched> {
+  const owner = ownerOf(stack, reading);
   try {
     const values = await readVariables(cluster, stack);
-    return { count: values.size, values, stored: new StoredVariables({ stack, values }) };
+    return { count: values.size, values, stored: new StoredVariables({ stack: owner, values }) };
   } catch (error) {
-    if (fetch !== 'names' || !hasCode(error, Code.PERMISSION_DENIED)) throw error;
+    if (reading.fetch !== 'names' || !hasCode(error, Code.PERMISSION_DENIED)) throw error;
     const names = (await listVariables(cluster, stack)).map(({ name }) => name);
     return {
       count: names.length,
       values: undefined,
-      stored: StoredVariables.ofNames(stack, names),
+      stored: StoredVariables.ofNames(owner, names),
     };
   }
 }
@@ -92,12 +101,12 @@ export async function readWithVariables<T>(
     : fetchFrom(cluster, stack, reading));
   if (fetched.count === 0) {
     throw new CommandError(
-      `cannot read the variables of stack ${stack}: the cluster has none; store them with "skein env import --stack ${stack} FILE"`,
+      `cannot read the variables of stack ${stack}: the cluster has none; store them with "skein env import --stack ${ownerOf(stack, reading)} FILE"`,
     );
   }
   const { stored } = fetched;
   const result = attempt(() => read({ ...around, stored }));
-  refuseConflicts(stack, stored);
+  refuseConflicts(ownerOf(stack, reading), stored);
   if (!(result instanceof ConfigError)) return { result, fetched };
   if (stored.hidden.size === 0) throw result;
   throw new CommandError([unreadable(stored.hidden), ...result.message.split('\n')]);

@@ -2,6 +2,7 @@
 import { accessSync, constants, existsSync } from 'node:fs';
 import { dirname, isAbsolute, join, relative, resolve } from 'node:path';
 import { Flags } from '@oclif/core';
+import { isPattern, patternOf } from '../../shared/model/previews.ts';
 import type { StackEntry } from '../../shared/stack/compose/project/stacks-key.ts';
 import type { FileContext } from '../../shared/stack/outside.ts';
 import { CommandError, ExitCode, reading } from './command-error.ts';
@@ -81,6 +82,8 @@ export function projectContext(flags: ProjectFlags): FileContext {
 export type ProjectFiles = {
   readonly paths: readonly string[];
   readonly around: FileContext;
+  /** The stack's name, if it is listed only by a pattern. */
+  readonly preview?: string;
 };
 
 /** Those of a project without `x-skein.stacks`. @throws CommandError */
@@ -128,8 +131,9 @@ export const stackOfShell = (): string | undefined =>
   machine.environment['COMPOSE_PROJECT_NAME'] || undefined;
 
 /**
- * The stacks of `x-skein.stacks` (MNG230 to MNG237). A stack's name already selects its variables, keys and services.
- * Here it selects its files too, so that no forgotten flag can turn staging into production.
+ * The stacks of `x-skein.stacks` (MNG230 to MNG239). A stack's name already selects its variables, keys and services.
+ * Here it selects its files too, so that no forgotten flag can turn staging into production. A name without an entry
+ * of its own is a preview if it matches a pattern's.
  */
 export class StackList {
   readonly #entries: ReadonlyMap<string, StackEntry>;
@@ -142,30 +146,46 @@ export class StackList {
     this.#first = composeFiles(flags)[0] ?? '';
   }
 
-  get names(): readonly string[] {
+  /** The names and the patterns. */
+  get keys(): readonly string[] {
     return [...this.#entries.keys()];
   }
 
+  get names(): readonly string[] {
+    return this.keys.filter((key) => !isPattern(key));
+  }
+
+  /** @param stack a name or a pattern */
   has(stack: string): boolean {
-    return this.#entries.has(stack);
+    return this.#entries.has(this.#keyOf(stack));
+  }
+
+  #keyOf(stack: string): string {
+    return this.#entries.has(stack) ? stack : (patternOf(stack) ?? stack);
+  }
+
+  /** For a pattern too. The cluster of `skein up` has no previews. */
+  #isPreview(stack: string): boolean {
+    return this.has(stack) && isPattern(this.#keyOf(stack)) && this.#flags.isLocal !== true;
   }
 
   /** The stack of a command that names none. It may be unlisted. */
   get chosen(): string | undefined {
-    return stackOfShell() ?? (this.#entries.size === 1 ? this.names[0] : undefined);
+    return stackOfShell() ?? (this.names.length === 1 ? this.names[0] : undefined);
   }
 
   /** The listed stack to which a full name such as `shop_db` belongs. */
   ownerOf(name: string): string | undefined {
-    return this.names
-      .filter((stack) => name.startsWith(`${stack}_`))
+    const [start = ''] = name.split('_', 1);
+    return [...this.names, start]
+      .filter((stack) => this.has(stack) && name.startsWith(`${stack}_`))
       .toSorted()
       .at(-1);
   }
 
   /** The listed stacks whose entries have this Compose file. */
   stacksWith(path: string): readonly string[] {
-    return this.names.filter((stack) => hasFile(this.#composeFilesOf(stack), path));
+    return this.keys.filter((stack) => hasFile(this.#composeFilesOf(stack), path));
   }
 
   /** @param advice how to name a stack in this command @throws CommandError if none is named or chosen */
@@ -179,7 +199,7 @@ export class StackList {
   }
 
   get #description(): string {
-    const names = this.names.join(', ').replace(/, ([^,]+)$/, ' and $1');
+    const names = this.keys.join(', ').replace(/, ([^,]+)$/, ' and $1');
     return `${this.#first === STANDARD_INPUT ? 'stdin' : this.#first} has ${names}`;
   }
 
@@ -187,6 +207,12 @@ export class StackList {
   filesOf(name: string | undefined): ProjectFiles {
     if (this.#flags.isLocal === true) return this.#localFiles();
     const stack = this.choose(name);
+    if (this.has(stack) && isPattern(stack)) {
+      throw new CommandError(
+        `cannot use the pattern ${stack} as a stack; name one of its previews, such as ${exampleOf(stack)}`,
+        ExitCode.USAGE,
+      );
+    }
     if (this.has(stack)) return this.#ownFiles(stack, this.#envFilesOf(stack));
     throw new CommandError(
       `cannot find stack ${stack} in x-skein.stacks: ${this.#description}. Correct the name, or add it there`,
@@ -225,28 +251,34 @@ export class StackList {
   }
 
   #composeFilesOf(stack: string): readonly string[] {
-    return [this.#first, ...this.#placed(this.#entries.get(stack)?.files)];
+    return [this.#first, ...this.#placed(this.#entries.get(this.#keyOf(stack))?.files)];
   }
 
   #envFilesOf(stack: string): readonly string[] {
-    return this.#placed(this.#entries.get(stack)?.envFiles);
+    return this.#placed(this.#entries.get(this.#keyOf(stack))?.envFiles);
   }
 
   #envFilesOrDefaultOf(stack: string): readonly string[] {
     const listed = this.#envFilesOf(stack);
-    return listed.length === 0 ? this.#placed(['.env']) : listed;
+    return listed.length === 0 && !this.#isPreview(stack) ? this.#placed(['.env']) : listed;
   }
 
   /** Like `#files`. @throws CommandError if a flag or variable adds a file that only other entries have */
   #ownFiles(stack: string, read: readonly string[]): ProjectFiles {
     const files = this.#files(stack, read);
     for (const path of [...files.paths, ...(files.around.envFiles ?? [])]) {
-      const owners = this.names.filter((each) =>
+      if (files.preview !== undefined && hasFile(this.#placed(['.env']), path)) {
+        throw new CommandError(
+          `cannot use .env for ${stack}: a preview never reads it. Give the pattern an env_file of its own, or stored variables`,
+          ExitCode.USAGE,
+        );
+      }
+      const owners = this.keys.filter((each) =>
         hasFile([...this.#composeFilesOf(each), ...this.#envFilesOrDefaultOf(each)], path),
       );
-      if (owners.length === 0 || owners.includes(stack)) continue;
+      if (owners.length === 0 || owners.includes(this.#keyOf(stack))) continue;
       throw new CommandError(
-        `cannot use ${relative('.', path)} for stack ${stack}: in x-skein.stacks it belongs to ${owners.join(', ')}. Name that stack, or add the file to the entry of ${stack}`,
+        `cannot use ${relative('.', path)} for stack ${stack}: in x-skein.stacks it belongs to ${owners.join(', ')}. Name that stack, or add the file to the entry of ${this.#keyOf(stack)}`,
         ExitCode.USAGE,
       );
     }
@@ -256,13 +288,14 @@ export class StackList {
   /** @param read those of the entry's env files that are read */
   #files(stack: string, read: readonly string[]): ProjectFiles {
     const { 'compose-file': named = [], 'env-file': namedEnvFiles = [] } = this.#flags;
-    const listed = this.#envFilesOf(stack);
+    const isPreview = this.#isPreview(stack);
+    const replacesDotEnv = isPreview || this.#envFilesOf(stack).length > 0;
     const around = projectContext(
-      listed.length === 0 ? this.#flags : { 'env-file': [...read, ...namedEnvFiles] },
+      replacesDotEnv ? { 'env-file': [...read, ...namedEnvFiles] } : this.#flags,
     );
     const dotEnv = this.#placed(['.env']);
     const ownEnvFiles = [...this.#envFilesOrDefaultOf(stack), ...(around.envFiles ?? [])];
-    const foreignEnvFiles = [...dotEnv, ...this.names.flatMap((each) => this.#envFilesOf(each))]
+    const foreignEnvFiles = [...dotEnv, ...this.keys.flatMap((each) => this.#envFilesOf(each))]
       .filter((path) => !hasFile(ownEnvFiles, path))
       .map((path) => resolve(path));
     // Merging a file twice would repeat the items of its lists.
@@ -271,15 +304,19 @@ export class StackList {
     );
     return {
       paths,
+      ...(isPreview && { preview: stack }),
       around: {
         ...around,
-        ...(listed.length > 0 && { envFiles: around.envFiles ?? [] }),
-        environment: { ...around.environment, COMPOSE_PROJECT_NAME: stack },
+        ...(replacesDotEnv && { envFiles: around.envFiles ?? [] }),
+        environment: { ...around.environment, COMPOSE_PROJECT_NAME: exampleOf(stack) },
         listed: { foreignEnvFiles },
       },
     };
   }
 }
+
+/** A name that stands for the pattern where the files need one. Any other name stays as it is. */
+const exampleOf = (stack: string): string => stack.replace('*', '1');
 
 const isSame = (path: string, other: string): boolean =>
   resolve(path) === resolve(other) || machine.isSameFile?.(path, other) === true;

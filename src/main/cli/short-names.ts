@@ -3,11 +3,13 @@ import { readFileSync } from 'node:fs';
 import type { Cluster } from '../../shared/client/cluster.ts';
 import { fileName } from '../../shared/client/deploy/versions.ts';
 import { specReferences } from '../../shared/model/services/spec-references.ts';
+import { patternOf } from '../../shared/model/previews.ts';
 import { millisOf } from '../../shared/model/time.ts';
 import type { ProjectSummary } from '../../shared/stack/compose/compose-file.ts';
 import type { Config, Secret } from '../../shared/wire/gen/objects.ts';
 import { CommandError, ExitCode } from './command-error.ts';
 import { NoManagerError, withCluster } from './connection.ts';
+import { nameStack } from './named-stack.ts';
 import { findComposeFiles, type ProjectFlags, type StackList, stackOfShell } from './project.ts';
 import { isExplicit, Summaries } from './project-summaries.ts';
 import type { Selection } from './remote/selection.ts';
@@ -166,7 +168,7 @@ export class ShortNames {
   }
 
   /**
-   * Finds the short names among the words. Reads the project only if there can be one.
+   * Finds the short names among the words, and names the command's stack. Reads the project only if there can be one.
    *
    * @param stacks those that the command names, as with `--stack`
    * @throws CommandError if the project has several stacks, and a short name could belong to any
@@ -178,6 +180,9 @@ export class ShortNames {
     stacks: readonly string[] = [],
   ): Promise<ShortNames> {
     const names = words.flatMap((word) => nameIn(word) ?? []);
+    // A preview's name has no underscore.
+    const owners = names.flatMap((name) => /^([^_]+)_/.exec(name)?.[1] ?? []);
+    nameStack([...stacks, ...owners, stackOfShell()].find((name) => name && patternOf(name)));
     if (names.length + stacks.length === 0 && stackOfShell() === undefined)
       return new ShortNames([], undefined);
     const summaries = await Summaries.open(flags, terminal);

@@ -67,6 +67,8 @@ type ProjectStack = DesiredCluster &
   Record<'relativeBinds' | 'pwdBinds', RelativeBinds> & {
     readonly project: LocalProject;
     readonly paths: readonly string[];
+    /** How `x-skein.stacks` lists the stack. */
+    readonly listedBy: 'name' | 'pattern' | undefined;
     /** The stored variables, if the files use them. */
     readonly fetched?: Fetched;
   };
@@ -97,7 +99,7 @@ export async function desiredStack(
   };
   const { result, fetched } = await wholeProject(
     name === undefined ? sources[0].path : `stack ${name}`,
-    { ...variables, sources, around, name },
+    { ...variables, ...files, sources, name },
     (context) => {
       const loaded = loadComposeFiles(sources, context, options);
       return { ...loaded, desired: stackOf(loaded) };
@@ -112,7 +114,16 @@ export async function desiredStack(
   printFileNotes(terminal, noteLines(desired.notes));
   terminal.err(fetched === undefined ? envFileWarning(result, around) : otherDotEnvWarning(result));
   const { relativeBinds, pwdBinds, project } = outside;
-  return { ...desired, relativeBinds, pwdBinds, project, paths, ...(fetched && { fetched }) };
+  const listedBy = around.listed && (files.preview === undefined ? 'name' : 'pattern');
+  return {
+    ...desired,
+    relativeBinds,
+    pwdBinds,
+    project,
+    paths,
+    listedBy,
+    ...(fetched && { fetched }),
+  };
 }
 
 type Loaded = Pick<ReturnType<typeof loadComposeFiles>, 'active' | 'outside'>;

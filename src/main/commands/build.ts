@@ -78,7 +78,7 @@ export class BuildCommand extends ClientCommand {
     const cluster = (ofFile?: string) => this.selectCluster(ofFile);
     const { result: written } = await wholeProject(
       sources[0].path,
-      { sources, around: files.around, name: flags.stack, cluster, fetch: 'needed' },
+      { ...files, sources, name: flags.stack, cluster, fetch: 'needed' },
       (around) => readBuilds(sources, around, options),
     );
     for (const line of problemLines(written.notes)) terminal.err(`${line}\n`);

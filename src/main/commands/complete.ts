@@ -123,7 +123,8 @@ class CompleteCommand extends ClientCommand {
     if (previous === '--context') return contextNames();
     const after = (...spellings: readonly string[]): string | undefined =>
       words.find((_, at) => spellings.includes(words[at - 1] ?? ''));
-    const listed = () => this.#listedStacks(after('--compose-file', '-c'));
+    const takesPattern = previous === '--stack' && /^(?:env|token):/.test(id);
+    const listed = () => this.#listedStacks(after('--compose-file', '-c'), takesPattern);
     if (previous === '--stack' || previous === '--images-from') return listed();
     if (named?.type === 'option') return named.options ?? [];
     if (last.startsWith('-')) {
@@ -145,11 +146,11 @@ class CompleteCommand extends ClientCommand {
   }
 
   /** The names in `x-skein.stacks`. Tab is no place to report an invalid file either. */
-  async #listedStacks(file: string | undefined): Promise<readonly string[]> {
+  async #listedStacks(file: string | undefined, withPatterns: boolean): Promise<readonly string[]> {
     if (file === '-') return [];
     const flags = file === undefined ? {} : { 'compose-file': [file] };
     return await Summaries.open(flags, this.terminal, true).then(
-      ({ list }) => list?.names ?? [],
+      ({ list }) => (withPatterns ? list?.keys : list?.names) ?? [],
       () => [],
     );
   }

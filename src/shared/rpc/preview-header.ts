@@ -2,6 +2,9 @@
 
 export const PREVIEW_HEADER = 'skein-preview';
 
+/** Names a stack that may be a preview or not. It stands for `PREVIEW_HEADER` with a pattern's token, and means nothing otherwise. */
+export const STACK_HEADER = 'skein-stack';
+
 type WithHeaders = { readonly header?: ((name: string) => readonly string[]) | undefined };
 
 /** Undefined if the call names none. */

@@ -1,8 +1,9 @@
 /** The base class of commands that call a manager. It handles the socket, output formats and errors. */
-import { Command, Flags, type Interfaces } from '@oclif/core';
+import { Command, type Config, Flags, type Interfaces } from '@oclif/core';
 import type { Codec } from '../../../shared/wire/runtime.ts';
 import { withCluster } from '../connection.ts';
 import { forFlag } from '../flags/flag-map.ts';
+import { beginCommand } from '../named-stack.ts';
 import { Places } from '../places.ts';
 import { expanded, formatOf } from '../present/format.ts';
 import { rowFields, titleFields } from '../present/list-fields.ts';
@@ -171,6 +172,11 @@ export abstract class ClientCommand extends OutputCommand {
   protected readonly scope: 'cluster' | 'host' | 'later' = 'cluster';
 
   #given: Given = {};
+
+  constructor(argv: string[], config: Config) {
+    super(argv, config);
+    beginCommand();
+  }
 
   protected override async parse<
     F extends Record<string, unknown>,

@@ -3,6 +3,7 @@ import type { ProjectSummary } from '../../../shared/stack/compose/compose-file.
 import { ClientCommand } from './client-command.ts';
 import { CommandError, ExitCode } from '../command-error.ts';
 import { type Clients, withCluster } from '../connection.ts';
+import { nameStack } from '../named-stack.ts';
 import { type ProjectFlags, stackOfShell } from '../project.ts';
 import { isExplicit, requireChoice, Summaries } from '../project-summaries.ts';
 import type { Selection } from '../remote/selection.ts';
@@ -41,6 +42,7 @@ export abstract class ProjectCommand extends ClientCommand {
         ExitCode.USAGE,
       );
     }
+    nameStack(stack);
     const { list } = summaries;
     const isUnlisted = list?.has(stack) === false;
     const isOwn = (isUnlisted ? stack === list.chosen : stack === project?.stack) || isAnyOwn;

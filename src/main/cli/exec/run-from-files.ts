@@ -7,6 +7,7 @@ import { makeRoom } from '../../../shared/client/deploy/plan/room.ts';
 import { limitedTo, withOnly } from '../../../shared/client/deploy/plan/selection.ts';
 import { decodeSpec, type DesiredStack, type Plan } from '../../../shared/client/deploy/steps.ts';
 import { managerFeatures, requireFeature } from '../../../shared/client/features.ts';
+import { claimPreview } from '../../../shared/client/previews.ts';
 import { printedLines } from '../../../shared/kit/message-lines.ts';
 import { volumeSourcesOf } from '../../../shared/model/data/data-groups.ts';
 import { needsOf, withNeeds } from '../../../shared/model/depends-on.ts';
@@ -154,6 +155,7 @@ export class FileRun {
     const [cluster, terminal] = [this.#cluster, this.#terminal];
     const written = files.services.find(({ annotations }) => annotations.name === name);
     if (written === undefined) throw new CommandError('the Compose files do not have the service');
+    if (files.listedBy === 'pattern') await claimPreview(cluster, files.owner.value);
     if (!this.#flags['no-deps']) await this.#deployDependencies(files, written);
     const sources = volumeSourcesOf(written).map(({ service }) => service);
     const limited = await withOnly(cluster, files, [name, ...sources]);

@@ -26,7 +26,7 @@ export async function builtImageOf(
   const options = { ...(stack !== undefined && { name: stack }), profiles: [] };
   const { result } = await wholeProject(
     sources[0].path,
-    { sources, around: chosen.around, name: stack, cluster, fetch: 'needed' },
+    { ...chosen, sources, name: stack, cluster, fetch: 'needed' },
     (around) => readBuilds(sources, around, options),
   );
   const { builds, notes, images } = result;

@@ -41,7 +41,7 @@ export class StackConfigCommand extends ClientCommand {
     const cluster = (ofFile?: string) => this.selectCluster(ofFile);
     const { result } = await wholeProject(
       names,
-      { sources, around: files.around, name: flags.stack, cluster, fetch: 'needed' },
+      { ...files, sources, name: flags.stack, cluster, fetch: 'needed' },
       (around) => wholeFile(sources, around, options),
     );
     const { text, warnings, isInvalid } = result;

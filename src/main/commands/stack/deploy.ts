@@ -6,6 +6,7 @@ import { commitText } from '../../../shared/client/deploy/releases.ts';
 import { resuming } from '../../../shared/client/deploy/apply/resume.ts';
 import { limitedTo } from '../../../shared/client/deploy/plan/selection.ts';
 import { requireFeature } from '../../../shared/client/features.ts';
+import { claimPreview } from '../../../shared/client/previews.ts';
 import { whyOf } from '../../../shared/kit/why.ts';
 import type { Release } from '../../../shared/wire/gen/releases.ts';
 import { stackArgument } from '../../cli/flags/arguments.ts';
@@ -25,6 +26,7 @@ import {
 } from '../../cli/deploy/failed-deploy.ts';
 import { argumentDangers, recordedArguments } from '../../cli/deploy/build-arguments.ts';
 import { withInterruptibleLock } from '../../cli/deploy/interruptible-lock.ts';
+import { makeOrdinary } from '../../cli/deploy/ordinary.ts';
 import { planOf } from '../../cli/present/plan.ts';
 import { releaseText } from '../../cli/present/releases.ts';
 import { mayListStacks, type ProjectFlags } from '../../cli/project.ts';
@@ -48,6 +50,7 @@ export class StackDeployCommand extends ClientCommand {
   static override examples = [
     '<%= config.bin %> <%= command.id %>',
     '<%= config.bin %> <%= command.id %> --atomic --images-from shop-staging shop',
+    '<%= config.bin %> <%= command.id %> --prune shop-pr-42',
     '<%= config.bin %> <%= command.id %> --service web --service worker',
     '<%= config.bin %> <%= command.id %> --compose-file compose.yaml shop',
     '<%= config.bin %> <%= command.id %> -c compose.yaml -c compose.production.yaml shop',
@@ -133,11 +136,13 @@ export class StackDeployCommand extends ClientCommand {
       return { ...planned, replan, commit, dirty, buildArguments };
     };
     await withCluster(selection.socket, async (cluster) => {
+      if (written.listedBy === 'name') await makeOrdinary(cluster, stack, flags, terminal);
       if (flags['dry-run']) {
         const { plan } = await prepare(cluster);
         terminal.out(planOf(plan.changes));
         return reportDangers(plan, flags, terminal);
       }
+      if (written.listedBy === 'pattern') await claimPreview(cluster, stack);
       // The lock covers the build, or a slow build could replace the code of a later deploy.
       return withInterruptibleLock(
         cluster,

@@ -7,6 +7,7 @@ import { refuseDangerousFlag, reportDangers } from '../../cli/confirm.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { planOf } from '../../cli/present/plan.ts';
 import { refuseUnnamedOverride } from '../../cli/project-sources.ts';
+import { makeOrdinary } from '../../cli/deploy/ordinary.ts';
 import { planStack } from '../../cli/deploy/stack-plan.ts';
 import { resolveImageFlag } from '../../cli/service/image-digests.ts';
 import { desiredStack, desiredStackFlags, printVariables } from '../../cli/stack-files.ts';
@@ -53,10 +54,13 @@ export class StackDiffCommand extends ClientCommand {
     const selection = await this.selectCluster(written.context);
     printVariables(this.terminal, written);
     await withCluster(selection.socket, async (cluster) => {
+      const dryRun = { ...flags, 'dry-run': true };
+      if (written.listedBy === 'name')
+        await makeOrdinary(cluster, written.owner.value, dryRun, this.terminal);
       const { plan } = await planStack(
         cluster,
         await limitedTo(cluster, written, flags.service ?? []),
-        { ...flags, 'dry-run': true, isRemote: selection.addresses.length > 0 },
+        { ...dryRun, isRemote: selection.addresses.length > 0 },
         this.terminal,
       );
       if (flags.format === 'text') this.terminal.out(planOf(plan.changes));

@@ -244,7 +244,8 @@ test('[MNG230] a list that is invalid, or that has not chosen the files, is refu
     /x-skein.stacks cannot be read here/,
   );
   for (const [stacks, message] of [
-    ['{ shop: {}, shop-pr-*: {} }', /"shop-pr-\*" is not a valid stack name/],
+    ['{ shop: {}, shop-*-pr: {} }', /"shop-\*-pr" is not a valid pattern/],
+    ['{ shop: {}, shop/pr: {} }', /"shop\/pr" is not a valid stack name/],
     ['{ shop: { file: a.yaml } }', /did you mean "files"/],
     ['{ shop: { files: a.yaml } }', /cannot read the Compose file a.yaml/],
     ['{ shop: { env_file: [a.env] } }', /cannot read the env file a.env/],
@@ -411,8 +412,63 @@ test('[MNG235] "skein up" merges the override file, and an entry only if the she
   assert.equal(await local(), 'db:staging DEV=1 STACK=shop-staging STAGING=1');
 });
 
+const WITH_PREVIEWS = '{ shop: {}, shop-pr-*: { files: preview.yaml } }';
+
+test('[MNG238] a name that matches a pattern gets its files, and the only other stack stays the default', async (t) => {
+  const { run, write } = await enter(t);
+  await write('compose.yaml', composeFile({ stacks: WITH_PREVIEWS }));
+  await write('preview.yaml', 'x-skein: { context: test }\nservices: { db: { image: preview } }');
+  const config = async (...words: string[]) => (await run('stack:config', words)).stdout;
+  assert.match(await config(), /^name: shop$[^]*db:production/m);
+  assert.match(await config('--stack', 'shop-pr-42'), /^name: shop-pr-42$[^]*image: preview/m);
+  for (const name of ['shop-pr-', 'shop-pr-4-2', 'shop-pr-A', 'shop-42'])
+    await assert.rejects(config('--stack', name), /compose.yaml has shop and shop-pr-\*\./);
+  await assert.rejects(run('deploy', ['shop-pr-*']), /name one of its previews, such as shop-pr-1/);
+  await assert.rejects(config('-c', 'compose.yaml', '-c', 'preview.yaml'), /belongs to shop-pr-\*/);
+  await assert.rejects(config('-c', 'preview.yaml'), /lists it for shop-pr-\*/);
+  for (const name of ['shop-pr-42', 'shop-pr-*']) assert.equal(await contextOf([], name), 'test');
+  assert.equal(await contextOf([{ form: 'service', text: 'shop-pr-42_db.1' }]), 'test');
+  assert.equal(await contextOf([{ form: 'service', text: 'db' }]), undefined);
+
+  await write('compose.yaml', composeFile({ stacks: '{ shop-pr-*: {} }' }));
+  await assert.rejects(config(), /cannot choose a stack: compose.yaml has shop-pr-\*\./);
+});
+
+test('[MNG239] a preview never reads .env', async (t) => {
+  const { run, write } = await enter(t);
+  const config = async (...words: string[]) =>
+    (await run('stack:config', ['--stack', 'shop-pr-1', ...words])).stdout;
+  const db = 'image: "db:${TAG:-none}"';
+  await write('compose.yaml', composeFile({ stacks: '{ shop-pr-*: {} }', db }));
+  assert.match(await config(), /db:none/);
+  {
+    using _ = inShell('COMPOSE_ENV_FILES', '.env');
+    assert.match(await config(), /db:none/);
+  }
+  await assert.rejects(config('--env-file', '.env'), /a preview never reads it/);
+  await write('compose.yaml', composeFile({ stacks: '{ shop-pr-*: { env_file: .env } }' }));
+  await assert.rejects(config(), /a preview never reads it/);
+  await write('compose.yaml', composeFile({ stacks: '{ shop-pr-*: { env_file: staging.env } }' }));
+  assert.match(await config(), /db:staging/);
+  await write(
+    'compose.yaml',
+    composeFile({ stacks: '{ shop-pr-*: {} }', db: `${db}, env_file: .env` }),
+  );
+  await assert.rejects(config(), /is invalid/);
+  await assert.rejects(run('stack:diff', ['shop-pr-1']), /it is not this stack's env_file/);
+});
+
+const offered = async (...words: string[]) =>
+  (await tryRun(SKEIN, 'complete', '--', ...words, 'sh')).stdout;
+
+test('the shell completes patterns only for variables and tokens', async (t) => {
+  const { write } = await enter(t);
+  await write('compose.yaml', composeFile({ stacks: WITH_PREVIEWS }));
+  assert.equal(await offered('deploy'), 'shop\n');
+  assert.equal(await offered('env', 'ls', '--stack'), 'shop\nshop-pr-*\n');
+});
+
 test('the shell completes the listed names', async (t) => {
   await enter(t);
-  const { stdout } = await tryRun(SKEIN, 'complete', '--', 'deploy', 'sh');
-  assert.equal(stdout, 'shop\nshop-staging\n');
+  assert.equal(await offered('deploy'), 'shop\nshop-staging\n');
 });

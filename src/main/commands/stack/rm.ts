@@ -20,6 +20,7 @@ import { ofStack } from '../../../shared/stack/labels.ts';
 import { CommandError } from '../../cli/command-error.ts';
 import { confirm, yesFlag } from '../../cli/confirm.ts';
 import { withCluster } from '../../cli/connection.ts';
+import { nameStack } from '../../cli/named-stack.ts';
 import { singleLine } from '../../cli/terminal/terminal-text.ts';
 import { namesText, warnOn } from '../../cli/present/plan.ts';
 import { lockOptions } from '../../cli/deploy/stack-release.ts';
@@ -40,7 +41,7 @@ export class StackRmCommand extends ClientCommand {
   static override flags = {
     volumes: Flags.boolean({
       description:
-        "Also delete the stack's volumes and built images; needs an admin who is not limited to a stack",
+        "Also delete the stack's volumes and built images; needs an admin who is not limited to a stack, or for a preview its pattern's key",
     }),
     ...yesFlag,
   };
@@ -49,6 +50,7 @@ export class StackRmCommand extends ClientCommand {
     const { argv, flags } = await this.parse(StackRmCommand);
     await withCluster(flags.socket, (cluster) =>
       eachReference('stack', argv, async (stack) => {
+        nameStack(stack);
         await (flags.volumes
           ? this.#removeWithData(cluster, stack, flags)
           : this.#remove(cluster, stack));

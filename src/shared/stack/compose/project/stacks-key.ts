@@ -1,4 +1,5 @@
 /** `x-skein.stacks`, which is read before the other files are known, and so has no variables. */
+import { isPattern, patternProblem } from '../../../model/previews.ts';
 import { stackNameProblem } from '../../../model/stack-names.ts';
 import type { FileContext } from '../../outside.ts';
 import { ConfigError } from '../../problems.ts';
@@ -26,7 +27,7 @@ export const STACKS = names(
 const stacksKeyIn = (file: Tree): Entry | undefined =>
   entriesOf(treeAt(file, ['x-skein'])).get('stacks');
 
-/** Undefined if the file lacks the key. @throws ConfigError */
+/** By name or pattern. Undefined if the file lacks the key. @throws ConfigError */
 export function readStacks({ path, bytes }: Source): ReadonlyMap<string, StackEntry> | undefined {
   const { tree, isBroken, problems: ofYaml } = documentsOf(textOf(bytes, path), path);
   if (isBroken) throw new ConfigError(ofYaml);
@@ -37,7 +38,7 @@ export function readStacks({ path, bytes }: Source): ReadonlyMap<string, StackEn
   if (entries?.size === 0)
     problems.push(problemAt(key.place, 'x-skein.stacks: list a stack, as in "shop: {}"'));
   for (const [name, { place }] of entriesOf(key.value)) {
-    const problem = stackNameProblem(name);
+    const problem = isPattern(name) ? patternProblem(name) : stackNameProblem(name);
     if (problem !== undefined) problems.push(problemAt(place, problem));
   }
   if (entries === undefined || problems.length > 0) throw new ConfigError([...ofYaml, ...problems]);
