@@ -1,9 +1,10 @@
-/** docs/guides/ci.md and its workflow file. */
+/** docs/guides/ci.md, docs/guides/previews.md and their workflow files. */
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { parse } from 'yaml';
 import { ACTIONLINT_DIRECTORY } from './support/actionlint.ts';
 
 const read = (path: string): string => readFileSync(join(import.meta.dirname, '..', path), 'utf8');
@@ -45,4 +46,27 @@ test('production is backed up before its deploy, unless a manual run skips that'
 
 test('a commit subject that begins with a hyphen is not taken for a flag', () => {
   assert.deepEqual(workflow.match(/(?<=--message ")\S+/g), ['Deploy', 'Deploy']);
+});
+
+const previews = read('examples/ci/preview.yml');
+
+test("the previews' workflow passes actionlint", { skip }, () => {
+  const { status, stdout, stderr } = lint(previews);
+  assert.equal(status, 0, stdout + stderr);
+});
+
+test("the previews' workflow gives forks no key, and pastes nothing into a script", () => {
+  const { on, jobs } = parse(previews);
+  assert.deepEqual(Object.keys(on), ['pull_request', 'schedule']);
+  for (const job of [jobs.deploy, jobs.remove])
+    assert.match(
+      job.if,
+      /&& github\.event\.pull_request\.head\.repo\.full_name == github\.repository &&/,
+    );
+  assert.equal(jobs.sweep.if, "github.event_name == 'schedule'");
+  for (const { steps } of [jobs.deploy, jobs.remove, jobs.sweep])
+    for (const { run = '' } of steps) assert.doesNotMatch(run, /\$\{\{/);
+  const guide = read('docs/guides/previews.md');
+  for (const name of previews.match(/(?<=(?:vars|secrets)\.)\w+/g) ?? assert.fail())
+    assert.ok(guide.includes(name), name);
 });

@@ -13,6 +13,7 @@ import { readDesired } from '../src/shared/stack/read.ts';
 import { StoredVariables } from '../src/shared/stack/stored-variables.ts';
 import { ComposeFiles } from './support/guides/compose-files.ts';
 import { GUIDES, stepsIn, stepsToRun } from './support/guides/pages.ts';
+import { MIGRATION } from './support/guides/previews.ts';
 
 const read = (path: string): string => readFileSync(path, 'utf8');
 
@@ -50,7 +51,9 @@ function notesOf(files: readonly string[]): readonly string[] {
     stack: 'shop',
     values: new Map([['DB_PASSWORD', 'example']]),
   });
-  const context = { environment: {}, readFile: () => Buffer.from('DB_PASSWORD=example\n'), stored };
+  const readFile = (path: string): Buffer =>
+    path.endsWith('/compose.yaml') ? first.bytes : Buffer.from('DB_PASSWORD=example\n');
+  const context = { environment: {}, readFile, stored };
   const listed = { foreignEnvFiles: [] };
   return problemLines(readDesired([first, ...rest], { ...context, listed }, 'compose').notes);
 }
@@ -115,9 +118,19 @@ test("examples/cluster.yaml loads, and is the production guide's file", () => {
   assert.equal(readServersFile(readFileSync(path), path).servers.length, 3);
 });
 
+/** No later guide continues with their files. */
+const SIDE_GUIDES = ['previews', 'compose-project'];
+
+test("the previews' files load, and their guide is short", () => {
+  const files = new ComposeFiles();
+  grow(files, [...['database', 'ci'].flatMap(blocksOf), MIGRATION]);
+  grow(files, blocksOf('previews'));
+  assert.ok(read('docs/guides/previews.md').split(/\s+/).length <= 600);
+});
+
 test("the shop's files load at each step, and staging keeps the options of the route", () => {
   const files = new ComposeFiles();
-  for (const name of GUIDES.filter((guide) => guide !== 'compose-project')) {
+  for (const name of GUIDES.filter((guide) => !SIDE_GUIDES.includes(guide))) {
     grow(files, blocksOf(name));
     const [production, staging = production] = [...files.texts.values()].map(routeOptions);
     assert.partialDeepStrictEqual(staging, production, name);

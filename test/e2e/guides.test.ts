@@ -297,7 +297,8 @@ test('the guides work in their order', { skip, timeout: 2_400_000 }, async (t) =
   using undo = new Undo();
   const lab = await bootGuideLab(undo, 4);
   const reader = new Reader(lab, (text) => t.diagnostic(text));
-  for (const name of GUIDES) {
+  // previews.test.ts follows that guide.
+  for (const name of GUIDES.filter((guide) => guide !== 'previews')) {
     try {
       await reader.follow(name, PROSE[name]);
     } catch (cause) {

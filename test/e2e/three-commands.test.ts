@@ -66,6 +66,17 @@ services:
     deploy: { replicas: 0 }
 `;
 
+const PREVIEW_STACK = `x-skein: { stacks: { app: {}, app-pr-*: {} } }
+volumes: { data: {} }
+services:
+  web:
+    build: { dockerfile_inline: "FROM node:26-alpine" }
+    command: [node, -e, "http.createServer((_, r) => r.end()).listen(80)"]
+    stop_grace_period: 0s
+    volumes: [data:/data]
+    x-skein: { routes: [{ host: "\${COMPOSE_PROJECT_NAME}.preview.test", port: 80 }] }
+`;
+
 type Home = { readonly visits: number; readonly replica: string; readonly release?: number };
 type ImageRow = { readonly name: string; readonly digest: string; readonly usedBy: string[] };
 
@@ -162,16 +173,16 @@ test('from a laptop to HTTPS in three commands', { skip, timeout: 900_000 }, asy
     await until('both nodes answer over HTTPS', WAIT_MS, homes);
   });
 
-  await t.test('a deploy without a change sends nothing and restarts nothing', async () => {
-    const before = await containers();
-    const output = await skein(...DEPLOY);
-    assert.match(output, /shop\/web: unchanged/);
-    assert.doesNotMatch(output, /sending layer/);
-    assert.deepEqual(await containers(), before);
-    assert.equal(pebble.issued(), 1);
-  });
-
   if (RUNS_LONG) {
+    await t.test('a deploy without a change sends nothing and restarts nothing', async () => {
+      const before = await containers();
+      const output = await skein(...DEPLOY);
+      assert.match(output, /shop\/web: unchanged/);
+      assert.doesNotMatch(output, /sending layer/);
+      assert.deepEqual(await containers(), before);
+      assert.equal(pebble.issued(), 1);
+    });
+
     await t.test(
       'a deploy with one changed file sends only its layer, and loses no request',
       async () => {
@@ -321,6 +332,27 @@ test('from a laptop to HTTPS in three commands', { skip, timeout: 900_000 }, asy
       assert.match(events, /service create +app_web .*by token ci/);
     },
   );
+
+  await t.test("a pattern's key deploys a preview, and removes it with its data", async () => {
+    await laptop.sh('ssh-keygen -q -t ed25519 -N "" -f pr');
+    await laptop.write(
+      '.ssh/config',
+      `Host pr\nHostName ${one.address}\nUser root\nIdentityFile ~/pr\n`,
+    );
+    await laptop.write('preview/compose.yaml', PREVIEW_STACK);
+    const create =
+      'token create pr --role=deployer --stack=app-pr-* --ssh-key=pr.pub --hosts=*.preview.test';
+    await skein(...create.split(' '));
+    const withKey = (line: string) => skein(...line.split(' '), '--socket=ssh://pr');
+    assert.match(
+      await withKey('deploy -c preview/compose.yaml app-pr-1'),
+      /^https:\/\/app-pr-1\.preview\.test$/m,
+    );
+    assert.match(await withKey('stack ls'), /^app-pr-1 +https:/m);
+    await withKey('stack rm --volumes --yes app-pr-1');
+    for (const kind of ['stack', 'volume', 'image'])
+      assert.doesNotMatch(await skein(kind, 'ls'), /app-pr-1/);
+  });
 
   if (RUNS_LONG)
     await t.test("BuildKit builds through Skein's Docker socket", needsBuildx, async () => {

@@ -92,6 +92,7 @@ export async function bootGuideLab(
       .replace(/cluster init|cluster apply|node add/, '$& --package=$HOME/skein --timeout=5m')
       .replace('https://s3.example.com/BUCKET', `http://${laptop.address}:9000/backups`)
       .replaceAll('example.com', 'example.test')
+      .replaceAll('preview.example.net', 'preview.test')
       .replace('type: cloudflare', `$&, api_url: "http://127.0.0.1:${api.port}${api.pathname}"`);
   return { ...booted, servers, addServers, cloudflare, webhook, accounts, adapt };
 }

@@ -94,6 +94,12 @@ export class Reader {
     return this.lab.laptop.write(`${this.#directory}/${name}`, text, '600');
   }
 
+  /** Applies a Compose block, as of a guide. */
+  edit(block: string): Promise<void> {
+    const { name, text } = this.#files.apply(block);
+    return this.write(name, this.lab.adapt(text));
+  }
+
   /** Writes files to `~/shop-keys`, where the guides keep keys. */
   async saveKeys(files: Readonly<Record<string, string>>): Promise<void> {
     for (const [name, text] of Object.entries(files))
@@ -104,10 +110,7 @@ export class Reader {
     for (const step of this.#steps.splice(0, count)) {
       if (step.kind === 'sh') await this.type(step.text);
       else if (step.kind === 'cluster') await this.write('cluster.yaml', this.lab.adapt(step.text));
-      else {
-        const { name, text } = this.#files.apply(step.text);
-        await this.write(name, this.lab.adapt(text));
-      }
+      else await this.edit(step.text);
     }
   }
 }
