@@ -1,18 +1,21 @@
 /** The variables that the cluster stores for a stack. */
+import { isPattern } from '../model/previews.ts';
 import type { Definition } from '../model/variables.ts';
 import type { SetVariablesRequest, Variable } from '../wire/gen/variables.ts';
 import type { Cluster } from './cluster.ts';
 import { requireFeature } from './features.ts';
 
+const featureFor = (stack: string) => (isPattern(stack) ? 'previews' : 'variables');
+
 /** Without their values. */
 export async function listVariables(cluster: Cluster, stack: string): Promise<readonly Variable[]> {
-  await requireFeature(cluster, 'variables');
+  await requireFeature(cluster, featureFor(stack));
   return (await cluster.variables.ListVariables({ stack })).variables;
 }
 
 /** With their values and templates. Needs an admin or the stack's deployer. */
 export async function getVariables(cluster: Cluster, stack: string): Promise<readonly Variable[]> {
-  await requireFeature(cluster, 'variables');
+  await requireFeature(cluster, featureFor(stack));
   return (await cluster.variables.GetVariables({ stack })).variables;
 }
 

@@ -4,6 +4,7 @@
  * of an image's name, which is why it has no other separators than single hyphens.
  */
 import { LABEL_LENGTH_MAX } from './checks/name-checks.ts';
+import { stackNameProblem } from './stack-names.ts';
 
 /** The number of previews that a pattern may have, unless its token sets another. */
 export const PREVIEWS_DEFAULT_MAX = 5;
@@ -26,6 +27,9 @@ export const patternProblem = (text: string): string | undefined =>
   matchesPattern(text, text.replace(/\*$/, '1'))
     ? undefined
     : `"${text}" is not a valid pattern; use lowercase letters, digits and single hyphens, and end it with "-*", as in shop-pr-*`;
+
+export const stackOrPatternProblem = (text: string): string | undefined =>
+  isPattern(text) ? patternProblem(text) : stackNameProblem(text);
 
 /** Whether a preview may have a route for this host. No two previews can have the same one. */
 export function isHostOfPreview(host: string, preview: string): boolean {

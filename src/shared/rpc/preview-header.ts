@@ -8,5 +8,9 @@ export const STACK_HEADER = 'skein-stack';
 type WithHeaders = { readonly header?: ((name: string) => readonly string[]) | undefined };
 
 /** Undefined if the call names none. */
-export const previewOfCall = ({ header }: WithHeaders): string | undefined =>
-  header?.(PREVIEW_HEADER)[0];
+export const previewOfCall = (call: WithHeaders): string | undefined =>
+  call.header?.(PREVIEW_HEADER)[0];
+
+/** For the metadata of a call that is passed on. */
+export const previewHeaders = (stack: string | undefined): Readonly<Record<string, string>> =>
+  stack === undefined ? {} : { [PREVIEW_HEADER]: stack };

@@ -1,6 +1,6 @@
 /** What the commands of `skein env` share: their stack, and storing values. */
 import { getVariables, setVariables } from '../../../shared/client/variables.ts';
-import { stackNameProblem } from '../../../shared/model/stack-names.ts';
+import { stackOrPatternProblem } from '../../../shared/model/previews.ts';
 import { type Definition, isSameDefinition } from '../../../shared/model/variables.ts';
 import { ofStack } from '../../../shared/stack/labels.ts';
 import { afterStoring } from '../../../shared/stack/variable-references.ts';
@@ -36,7 +36,7 @@ export abstract class VariablesCommand extends ProjectCommand {
     flags: ProjectFlags & { readonly stack?: string | undefined },
   ): Promise<StackSelection> {
     const selection = await this.selectStack(flags, flags.stack, true);
-    const problem = stackNameProblem(selection.stack);
+    const problem = stackOrPatternProblem(selection.stack);
     if (problem !== undefined) throw new CommandError(problem, ExitCode.USAGE);
     if (selection.isUnlisted === true)
       this.terminal.err(`Warning: x-skein.stacks does not list stack ${selection.stack}\n`);

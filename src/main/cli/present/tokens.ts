@@ -15,6 +15,7 @@ export const tokenJson = (token: ApiToken): Readonly<Record<string, Json>> => ({
   sshKey: token.sshKey === '' ? null : token.sshKey,
   hosts: token.hosts,
   imagesFrom: token.imagesFrom,
+  ...(token.maxStacks > 0 && { maxStacks: token.maxStacks }),
   held: token.isHeld,
   createdAt: token.createdAt === undefined ? null : timeText(token.createdAt),
   expiresAt: token.expiresAt === undefined ? null : timeText(token.expiresAt),

@@ -1,6 +1,7 @@
 /** `skein token create`. */
 import { Flags } from '@oclif/core';
 import { createToken } from '../../../shared/client/tokens.ts';
+import { PREVIEWS_DEFAULT_MAX } from '../../../shared/model/previews.ts';
 import { TOKEN_PERMISSIONS, TOKEN_ROLES } from '../../../shared/model/tokens.ts';
 import { argument } from '../../cli/flags/arguments.ts';
 import { ClientCommand } from '../../cli/base-commands/client-command.ts';
@@ -24,6 +25,7 @@ export class TokenCreateCommand extends ClientCommand {
     '<%= config.bin %> <%= command.id %> monitor --role viewer -q',
     '<%= config.bin %> <%= command.id %> ana --role operator --allow exec --stack shop --expires 90d',
     '<%= config.bin %> <%= command.id %> ci --role deployer --stack shop --ssh-key ~/.ssh/ci.pub --hosts shop.example.com',
+    "<%= config.bin %> <%= command.id %> previews --role deployer --stack 'shop-pr-*' --ssh-key previews.pub --hosts '*.preview.example.net'",
   ];
 
   static override args = { name: argument('Name of the token, shown in events') };
@@ -40,7 +42,14 @@ export class TokenCreateCommand extends ClientCommand {
       multipleNonGreedy: true,
       delimiter: ',',
     }),
-    stack: Flags.string({ description: 'Limit the token to the objects of this stack' }),
+    stack: Flags.string({
+      description:
+        "Limit the token to the objects of this stack, or a deployer to the previews of a pattern such as 'shop-pr-*'",
+    }),
+    'max-stacks': Flags.integer({
+      description: `Number of previews that the pattern may have (default: ${PREVIEWS_DEFAULT_MAX})`,
+      min: 1,
+    }),
     'ssh-key': Flags.string({
       description: "File with a public SSH key, which gets the token's rights on the managers",
     }),
@@ -93,6 +102,7 @@ export class TokenCreateCommand extends ClientCommand {
         lifetimeMs,
         hosts,
         imagesFrom,
+        maxStacks: flags['max-stacks'],
         sshKey: key?.fingerprint,
         publicKey: key && keyText(key),
       }),

@@ -1,5 +1,6 @@
 /** The client with which the leader finishes a deploy: calls of the manager's own API. */
 import { clusterOverCalls } from '../../../shared/client/over-calls.ts';
+import { isPattern } from '../../../shared/model/previews.ts';
 import { SESSION_NAME_PREFIX } from '../../../shared/model/tokens.ts';
 import { Code, RpcError } from '../../../shared/rpc/errors.ts';
 import { SERVICES } from '../../../shared/wire/gen/services.ts';
@@ -22,11 +23,15 @@ export function releaseClient(
   clock = realClock,
 ): Awaited<ReturnType<LoadClient>> {
   const gate = new TokenGate(options);
-  const send = async (token: string | undefined, call: LocalCall): Promise<void> =>
+  const send = async (name: string | undefined, call: LocalCall): Promise<void> => {
     // A console session has an admin's rights.
-    token?.startsWith(SESSION_NAME_PREFIX) === false && WITH_TOKEN.has(call.path)
-      ? gate.call(await gate.named(token, '', signal), call)
-      : options.next(call);
+    const isLimited = name?.startsWith(SESSION_NAME_PREFIX) === false && WITH_TOKEN.has(call.path);
+    const token = isLimited ? await gate.named(name, '', signal) : undefined;
+    // A preview has no setting that only an admin could restore.
+    return token === undefined || isPattern(token.stack)
+      ? options.next(call)
+      : gate.call(token, call);
+  };
   const connect = (author: string, beforeCall: () => void) =>
     clusterOverCalls(
       {

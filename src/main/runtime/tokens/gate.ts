@@ -18,10 +18,17 @@ import { decode, toBuffer } from '../../cluster/rpc/calls.ts';
 import type { LocalCall } from '../../cluster/rpc/local-calls.ts';
 import type { Store } from '../../cluster/store/transaction.ts';
 import { isTokenHeld } from '../../workloads/volumes/backups/hold.ts';
+import { PATTERN_RULES, patternRefusal, previewNamedBy, scopedTo } from './patterns.ts';
 import { TokenPools } from './pools.ts';
 import { CLI_RULES } from './cli-rules.ts';
 import { DEPLOYER_RULES } from './deployer/rules.ts';
-import { ALL_TOKEN_RULES, STACK_RULES, type StackRule, StackScope } from './stack-scope.ts';
+import {
+  ALL_TOKEN_RULES,
+  type ScopedToken,
+  STACK_RULES,
+  type StackRule,
+  StackScope,
+} from './stack-scope.ts';
 import { isBearer, tokenNamed, tokenOf } from './stored.ts';
 
 export const CALLS_PER_TOKEN_MAX = 256;
@@ -60,27 +67,31 @@ const NEEDS: Readonly<Record<Access, string>> = {
 type Credential = string | ApiToken;
 
 function stackRuleOf(
-  { stack, role }: ApiToken,
+  { stack, role, pattern }: ScopedToken,
   credential: Credential,
   path: string,
 ): StackRule | undefined {
   if (stack === '') return ALL_TOKEN_RULES.get(path);
   const isDeployer = role === 'deployer';
   return (
+    (pattern === undefined ? undefined : PATTERN_RULES.get(path)) ??
     (isDeployer ? DEPLOYER_RULES.get(path) : undefined) ??
     STACK_RULES.get(path) ??
     (isDeployer || typeof credential !== 'string' ? CLI_RULES.get(path) : undefined)
   );
 }
 
-function authorise(token: ApiToken, path: string, rule: StackRule | undefined): Method {
-  const denied = (cause: string): RpcError =>
-    new RpcError(
-      Code.PERMISSION_DENIED,
-      `cannot call ${path.slice(path.lastIndexOf('.') + 1)} with token ${token.name}: ${cause}`,
-    );
+const denial = ({ name }: ApiToken, path: string, cause: string): RpcError =>
+  new RpcError(
+    Code.PERMISSION_DENIED,
+    `cannot call ${path.slice(path.lastIndexOf('.') + 1)} with token ${name}: ${cause}`,
+  );
+
+function authorise(token: ScopedToken, path: string, rule: StackRule | undefined): Method {
+  const denied = (cause: string): RpcError => denial(token, path, cause);
   const method = METHODS.get(path);
   if (method?.access === undefined) throw denied('the call is not available to tokens');
+  if (token.pattern !== undefined && PATTERN_RULES.has(path)) return method;
   // The role admin would not help a token with a stack.
   if (token.stack !== '' && rule === undefined && DEPLOYER_RULES.has(path))
     throw denied('it needs the role deployer, or admin without --stack');
@@ -113,11 +124,13 @@ export class TokenGate {
 
   /** @throws RpcError Unauthenticated, PermissionDenied, or the call's own status */
   async call(credential: Credential, call: LocalCall): Promise<void> {
-    const token = await this.#authenticate(credential, call.signal);
+    const own = await this.#authenticate(credential, call.signal);
+    const named = previewNamedBy(call);
+    const token = scopedTo(own, named);
     const rule = stackRuleOf(token, credential, call.path);
     const method = authorise(token, call.path, rule);
     if (method.path === SERVICES.Tokens.Identify.path) {
-      return await call.write(method.response.encode({ token }));
+      return await call.write(method.response.encode({ token: own }));
     }
     using held = new DisposableStack();
     held.use(this.#count(token));
@@ -125,8 +138,10 @@ export class TokenGate {
     // A manager that is cut off may not know that the token was removed. Viewers' calls skip this, because
     // the managers' status matters most when there is no quorum.
     if (method.access !== 'viewer') await this.#options.confirmRead(call.signal);
-    this.#valid(credential);
-    await this.#whileValid(credential, { ...call, ...this.#filtered(token, method, call, rule) });
+    // A preview may become an ordinary stack while a stream is open.
+    const check = (): void => this.#checkPreview(this.#valid(credential), call.path, named);
+    check();
+    await this.#whileValid(check, { ...call, ...this.#filtered(token, method, call, rule) });
   }
 
   /** The token of a line in `authorized_keys`. @throws RpcError Unauthenticated */
@@ -182,6 +197,12 @@ export class TokenGate {
     return token;
   }
 
+  #checkPreview(token: ApiToken, path: string, named: string | undefined): void {
+    const { store, nowMs } = this.#options;
+    const cause = store.view((view) => patternRefusal(view, token, { path, named }, nowMs()));
+    if (cause !== undefined) throw denial(token, path, cause);
+  }
+
   async #authenticate(credential: Credential, signal: AbortSignal): Promise<ApiToken> {
     if (
       typeof credential === 'string' &&
@@ -213,7 +234,7 @@ export class TokenGate {
 
   /** The parts of a call that the token's stack and role change. */
   #filtered(
-    token: ApiToken,
+    token: ScopedToken,
     method: Method,
     call: LocalCall,
     rule: StackRule | undefined,
@@ -243,11 +264,11 @@ export class TokenGate {
     };
   }
 
-  async #whileValid(credential: Credential, call: LocalCall): Promise<void> {
+  async #whileValid(check: () => void, call: LocalCall): Promise<void> {
     const revoked = new AbortController();
     const recheck = (): void => {
       try {
-        this.#valid(credential);
+        check();
       } catch (error) {
         revoked.abort(error);
       }

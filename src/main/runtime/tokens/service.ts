@@ -1,25 +1,34 @@
 /** The `Tokens` service: creates, lists and removes API tokens. */
+import { isPattern, patternProblem, PREVIEWS_DEFAULT_MAX } from '../../../shared/model/previews.ts';
 import { hostNameOf } from '../../../shared/model/routes/route-syntax.ts';
 import { durationMs, timestampOf } from '../../../shared/model/time.ts';
 import { TOKEN_PERMISSIONS, TOKEN_ROLES } from '../../../shared/model/tokens.ts';
 import { Code, RpcError } from '../../../shared/rpc/errors.ts';
-import { invalidArgument } from '../../../shared/rpc/refusals.ts';
+import { failedPrecondition, invalidArgument } from '../../../shared/rpc/refusals.ts';
+import { imageComponent } from '../../../shared/spec/image-names.ts';
 import type { CreateTokenRequest, CreateTokenResponse } from '../../../shared/wire/gen/tokens.ts';
 import { implement, type Implementation } from '../../cluster/rpc/service.ts';
 import { keyIn, keyText } from '../../cluster/ssh/authorized-key.ts';
 import type { Store, Transaction } from '../../cluster/store/transaction.ts';
+import { isPreview } from '../../workloads/previews/stored.ts';
 import { isTokenHeld } from '../../workloads/volumes/backups/hold.ts';
 import { listSshManagers, storeSshHost } from './ssh-managers.ts';
 import { allTokens, newBearer, secretFor, tokenNamed } from './stored.ts';
 
 const TOKENS_MAX = 1000;
 const LIST_MAX = 100;
+const PREVIEWS_MAX = 100;
 const KEY_CHARS_MAX = 4096;
 const LIFETIME_DAYS_MAX = 3650;
 const NAME = /^[a-z0-9][\w.-]{0,63}$/i;
 const NAME_RULE = 'up to 64 letters, digits, "-", "_" and ".", starting with a letter or digit';
 
-type Context = { readonly store: Store; readonly nowMs: () => number };
+type Context = {
+  readonly store: Store;
+  readonly nowMs: () => number;
+  /** @throws RpcError if a manager that may lead does not know previews */
+  readonly requirePreviews: () => Promise<void>;
+};
 
 const isAmong = (names: readonly string[], name: string): boolean => names.includes(name);
 
@@ -46,14 +55,26 @@ function deployerProblem({
   return `invalid host ${JSON.stringify(wrong.slice(0, 80))}; use a name such as *.example.com, or a port such as :8080 or :53/udp`;
 }
 
+function stackProblem({ role, stack, hosts, maxStacks }: CreateTokenRequest): string | undefined {
+  if (!isPattern(stack)) {
+    if (maxStacks > 0)
+      return "--max-stacks needs a pattern of previews, such as --stack 'shop-pr-*'";
+    return stack === '' || NAME.test(stack) ? undefined : `invalid stack name; use ${NAME_RULE}`;
+  }
+  if (role !== 'deployer') return 'a pattern of previews needs the role deployer';
+  if (maxStacks > PREVIEWS_MAX) return `--max-stacks is at most ${PREVIEWS_MAX}`;
+  if (hosts.some((host) => host.startsWith(':')))
+    return 'previews cannot publish ports; remove those from --hosts';
+  return patternProblem(stack);
+}
+
 function problemOf(request: CreateTokenRequest): string | undefined {
-  const { name, role, allow, stack, lifetime } = request;
+  const { name, role, allow, lifetime } = request;
   if (!NAME.test(name)) return `invalid name; use ${NAME_RULE}`;
   if (!isAmong(TOKEN_ROLES, role)) return `invalid role; use ${TOKEN_ROLES.join(', ')}`;
   if (!allow.every((each) => isAmong(TOKEN_PERMISSIONS, each))) {
     return `invalid permission; use ${TOKEN_PERMISSIONS.join(', ')}`;
   }
-  if (stack !== '' && !NAME.test(stack)) return `invalid stack name; use ${NAME_RULE}`;
   if (!/^(?:SHA256:[\w+/]{43})?$/.test(request.sshKey)) return 'invalid fingerprint of an SSH key';
   const { publicKey, sshKey } = request;
   if (publicKey.length > KEY_CHARS_MAX || (publicKey && keyIn(publicKey)?.fingerprint !== sshKey))
@@ -64,7 +85,7 @@ function problemOf(request: CreateTokenRequest): string | undefined {
 }
 
 export const tokenProblem = (request: CreateTokenRequest): string | undefined =>
-  problemOf(request) ?? deployerProblem(request);
+  problemOf(request) ?? stackProblem(request) ?? deployerProblem(request);
 
 function remove(tx: Transaction, name: string): void {
   const token = tokenNamed(tx, name);
@@ -77,13 +98,14 @@ function remove(tx: Transaction, name: string): void {
 }
 
 async function create(
-  { store, nowMs }: Context,
+  { store, nowMs, requirePreviews }: Context,
   request: CreateTokenRequest,
   { replaces = false } = {},
 ): Promise<CreateTokenResponse> {
   const problem = tokenProblem(request);
   if (problem !== undefined) throw invalidArgument(`cannot create token: ${problem}`);
   const { name, role, allow, stack, lifetime, sshKey, hosts, imagesFrom } = request;
+  if (isPattern(stack)) await requirePreviews();
   const bearer = newBearer();
   const now = nowMs();
   const settings = {
@@ -94,6 +116,7 @@ async function create(
     sshKey,
     hosts: hosts.flatMap((text) => addressOf(text) ?? []),
     imagesFrom,
+    maxStacks: isPattern(stack) ? request.maxStacks || PREVIEWS_DEFAULT_MAX : 0,
     createdAt: timestampOf(now),
     expiresAt: lifetime && timestampOf(now + durationMs(lifetime)),
   };
@@ -105,6 +128,11 @@ async function create(
       throw new RpcError(
         Code.ALREADY_EXISTS,
         `cannot create token ${name}: it already exists; choose another name, or run "skein token rm ${name}"`,
+      );
+    }
+    if (!isPattern(stack) && isPreview(tx, imageComponent(stack))) {
+      throw failedPrecondition(
+        `cannot create token ${name}: stack ${stack} is a preview, which has no tokens of its own; use its pattern`,
       );
     }
     // sshd uses only the first line of a key.

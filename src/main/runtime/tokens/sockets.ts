@@ -8,6 +8,7 @@ import { dirname, resolve } from 'node:path';
 import { grants } from '../../../shared/model/tokens.ts';
 import { BRIEF } from '../../../shared/rpc/brief.ts';
 import { Code, RpcError } from '../../../shared/rpc/errors.ts';
+import { PREVIEW_HEADER } from '../../../shared/rpc/preview-header.ts';
 import { Encoded, type Method } from '../../../shared/rpc/service.ts';
 import { UNDO_HEADER } from '../../../shared/rpc/undo-header.ts';
 import { WATCH_ONCE } from '../../../shared/rpc/watch-once.ts';
@@ -51,6 +52,7 @@ async function* encoded(method: Method, requests: unknown): AsyncGenerator<Uint8
 function servicesFor(gate: TokenGate, token: ApiToken): readonly Implementation[] {
   // A brief task lacks the label of its stack.
   const headers = [
+    PREVIEW_HEADER,
     UNDO_HEADER,
     ...Object.keys({ ...WATCH_ONCE, ...(token.stack === '' && BRIEF) }),
   ];

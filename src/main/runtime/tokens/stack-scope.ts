@@ -14,13 +14,16 @@ import { seenBy } from './ssh-managers.ts';
 
 type Owned = Parameters<typeof stackOf>[0];
 
+/** A token as the rules see it. With a pattern, `stack` is the preview that the call names. */
+export type ScopedToken = ApiToken & { readonly pattern?: string | undefined };
+
 /** The stack of a token, and what belongs to it. */
 export class StackScope {
-  readonly token: ApiToken;
+  readonly token: ScopedToken;
   readonly stack: string;
   readonly #store: Pick<Store, 'view'>;
 
-  constructor(token: ApiToken, store: Pick<Store, 'view'>) {
+  constructor(token: ScopedToken, store: Pick<Store, 'view'>) {
     this.token = token;
     this.stack = token.stack;
     this.#store = store;
@@ -213,6 +216,11 @@ export const STACK_RULES: ReadonlyMap<string, StackRule> = new Map([
       }),
     }),
   ),
+  rule(SERVICES.Previews.ListPreviews, {
+    response: ({ previews }, { token }) => ({
+      previews: previews.filter(({ pattern }) => pattern === token.pattern),
+    }),
+  }),
   rule(Events.ReadHistory, {
     request: (request, scope) => ({ ...request, stack: scope.only(request.stack) }),
   }),

@@ -1,4 +1,5 @@
 /** A manager's `Releases` service. Its code is loaded by the first call. */
+import { previewOfCall } from '../../../shared/rpc/preview-header.ts';
 import { authorOf } from '../../cluster/rpc/author.ts';
 import { type Handlers, implement, type Implementation } from '../../cluster/rpc/service.ts';
 import type { ReleasesContext } from './context.ts';
@@ -21,10 +22,11 @@ export function releasesService(
     GetRoom: async (request) => (await room()).getRoom(context, request),
     MakeRoom: async (request) => (await room()).makeRoom(context, request),
     LockStack: async (request, caller, call) =>
-      (await locks()).lock(context, {
-        ...request,
-        author: authorOf(caller, call) ?? request.author,
-      }),
+      (await locks()).lock(
+        context,
+        { ...request, author: authorOf(caller, call) ?? request.author },
+        previewOfCall(call),
+      ),
     UnlockStack: async (request) => (await locks()).unlock(context, request),
     BeginRelease: async (request) => (await releases()).begin(context, request),
     UpdateRelease: async (request) => (await releases()).update(context, request),

@@ -1,4 +1,5 @@
 /** The lock of a stack: a lease in the store, so that it outlasts a leader but not its client (RLS4). */
+import { patternOf } from '../../../shared/model/previews.ts';
 import { LOCK_ACTIONS, RELEASES } from '../../../shared/model/services/releases.ts';
 import { millisOf, timestampOf } from '../../../shared/model/time.ts';
 import { failedPrecondition, invalidArgument, required } from '../../../shared/rpc/refusals.ts';
@@ -10,6 +11,7 @@ import type {
   StoredStackLock,
 } from '../../../shared/wire/gen/releases.ts';
 import type { View } from '../../cluster/store/view.ts';
+import { isPreview, requirePreview } from '../previews/stored.ts';
 import type { ReleasesContext } from './context.ts';
 import { tokenIdOf } from './replaced.ts';
 import { CHECK, LOCK, releasesOf, stackKey } from './stored.ts';
@@ -34,9 +36,21 @@ export function requireLock(view: View, { stack, lockId }: LockedStackRequest): 
   throw failedPrecondition(`another command has taken over the lock of stack ${stack}`);
 }
 
+/** A deploy that takes a preview for an ordinary stack would give it other files and variables (PRV5). */
+function checkPreview(view: View, { stack, action }: LockStackRequest, named?: string): void {
+  if (action !== 'removal') requirePreview(view, named);
+  if (action !== 'deploy' || named === stack || !isPreview(view, stack)) return;
+  throw failedPrecondition(
+    `cannot deploy stack ${stack}: it is a preview. Deploy it with files that list ${patternOf(stack)} in x-skein.stacks, ` +
+      `and a version of Skein that has previews, or remove it with "skein stack rm --volumes ${stack}"`,
+  );
+}
+
+/** @param preview the one that the call names */
 export function lock(
   { store, env, restoreHolding, failedDeploys }: ReleasesContext,
   request: LockStackRequest,
+  preview?: string,
 ): Promise<LockStackResponse> {
   const { author, action, renew, force } = request;
   const stack = required(request.stack, 'the stack');
@@ -50,6 +64,7 @@ export function lock(
     );
   }
   return store.update((tx) => {
+    if (!renew) checkPreview(tx, request, preview);
     if (request.deployFailed && releasesOf(tx, stack).length > 0)
       failedDeploys?.set(stack, env.nowMs());
     const failedMs = failedDeploys?.get(stack);

@@ -5,6 +5,7 @@ import type { VolumeRecord } from '../../../shared/wire/gen/volume_records.ts';
 import { RemoveStackDataResponse } from '../../../shared/wire/gen/volumes.ts';
 import type { Stored } from '../../cluster/store/record-kind.ts';
 import { builtImageNamesOf } from '../images/retention.ts';
+import { isPreview } from '../previews/stored.ts';
 import type { View } from '../../cluster/store/view.ts';
 import { declarationOf } from './declarations.ts';
 import type { DeletionContext } from './deletion.ts';
@@ -44,7 +45,8 @@ export async function planStackRemoval(
     return RemoveStackDataResponse.create({
       volumes,
       notes,
-      hasOnlySentFiles: volumes.every((name) => isSentDirectory(view, stack, name)),
+      hasOnlySentFiles:
+        !isPreview(view, stack) && volumes.every((name) => isSentDirectory(view, stack, name)),
       anonymousMounts: volumes.flatMap((name) => mounts.get(name) ?? []),
       alsoDeleted: [
         ...records.flatMap(({ value }) => keptDataTitles(value)),
@@ -85,7 +87,10 @@ export async function obstacleTo(
   const { store, nodes } = context;
   const cause = store.head((view) => whyKept(view, nodes, stack, name));
   if (cause !== undefined) return { text: `volume ${name} stays: ${cause}` };
-  const isDirectory = store.head((view) => isSentDirectory(view, stack, name));
+  // A preview's directories are as expendable as its volumes.
+  const isDirectory = store.head(
+    (view) => isSentDirectory(view, stack, name) && !isPreview(view, stack),
+  );
   return isDirectory ? await directoryObstacle(context, stack, name) : undefined;
 }
 

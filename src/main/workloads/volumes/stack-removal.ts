@@ -5,6 +5,7 @@ import { operationTitle } from '../../../shared/model/data/volume-moves.ts';
 import { isEngineNode, reportsVolumes } from '../../../shared/model/nodes/engines.ts';
 import { isAlive } from '../../../shared/model/states.ts';
 import { durationMs } from '../../../shared/model/time.ts';
+import { previewOfCall } from '../../../shared/rpc/preview-header.ts';
 import { failedPrecondition, required } from '../../../shared/rpc/refusals.ts';
 import { ofStack, stackOf } from '../../../shared/stack/labels.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
@@ -14,8 +15,11 @@ import {
   RemoveStackDataResponse,
 } from '../../../shared/wire/gen/volumes.ts';
 import { realClock } from '../../cluster/rpc/cluster.ts';
+import type { CallContext } from '../../cluster/rpc/live-calls.ts';
 import type { View } from '../../cluster/store/view.ts';
 import { removeUnused, unusedImagesOf } from '../images/retention.ts';
+import { finishRemoval } from '../previews/removal.ts';
+import { isPreview } from '../previews/stored.ts';
 import { backupStates } from './backup-state.ts';
 import { dropDeclarationsOf } from './declarations.ts';
 import { deleteOn, type DeletionContext, removeRecord } from './deletion.ts';
@@ -34,17 +38,21 @@ const POLL_MS = 200;
 export async function removeStackData(
   context: DeletionContext,
   request: RemoveStackDataRequest,
-  signal: AbortSignal,
+  call: CallContext,
 ): Promise<RemoveStackDataResponse> {
   const stack = required(request.stack, 'the stack name');
+  // Whatever nodes have under the name of a preview without a record is not that preview's.
+  if (previewOfCall(call) === stack && !context.store.head((view) => isPreview(view, stack)))
+    return RemoveStackDataResponse.create();
   return request.dryRun
     ? await planStackRemoval(context, stack)
-    : await new StackRemoval(context, stack, signal).run(request.volumes);
+    : await new StackRemoval(context, stack, call.signal).run(request.volumes);
 }
 
 class StackRemoval {
   readonly #context: DeletionContext;
   readonly #stack: string;
+  readonly #isPreview: boolean;
   readonly #signal: AbortSignal;
   readonly #notes: string[] = [];
   readonly #left: string[] = [];
@@ -52,6 +60,7 @@ class StackRemoval {
   constructor(context: DeletionContext, stack: string, signal: AbortSignal) {
     this.#context = context;
     this.#stack = stack;
+    this.#isPreview = context.store.head((view) => isPreview(view, stack));
     this.#signal = signal;
   }
 
@@ -65,20 +74,31 @@ class StackRemoval {
     const unreported = store
       .view((view) => [...view.nodes.all()])
       .filter((node) => !nodes.hasReported(node.id));
-    const names = store.head((view) => volumeNamesOf(view, nodes, stack)).union(new Set(confirmed));
+    const own = store.head((view) => volumeNamesOf(view, nodes, stack));
+    // The token of a pattern must not reach another stack's volume by confirming its name.
+    const names = this.#isPreview ? own : own.union(new Set(confirmed));
     for (const name of [...names].toSorted()) {
       this.#signal.throwIfAborted();
       const obstacle = await obstacleTo(this.#context, stack, name);
       if (obstacle !== undefined)
         (obstacle.isTemporary ? this.#left : this.#notes).push(obstacle.text);
-      else if (confirmed.includes(name)) await this.#removeVolume(name);
+      else if (confirmed.includes(name) || (this.#isPreview && ANONYMOUS.test(name)))
+        await this.#removeVolume(name);
       else this.#noteUnconfirmed(name);
     }
     this.#noteUnreported(unreported);
-    await this.#removeImages();
+    if (!this.#isPreview) await this.#removeImages();
     await this.#removeRecords();
     await this.#awaitCopies();
+    if (this.#isPreview && this.#left.length === 0) await this.#removePreview();
     return RemoveStackDataResponse.create({ notes: this.#notes, left: this.#left });
+  }
+
+  async #removePreview(): Promise<void> {
+    const { store, nodes } = this.#context;
+    const { notes, left } = await store.update((tx) => finishRemoval(tx, nodes, this.#stack));
+    this.#notes.push(...notes);
+    this.#left.push(...left);
   }
 
   /** A container may first write to an anonymous volume as it stops, which must not fail the command. */

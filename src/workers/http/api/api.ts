@@ -9,6 +9,7 @@ import { encodeRequest } from '../../../shared/client/over-calls.ts';
 import { badRequest, failureOf } from './errors.ts';
 import type { ConsoleRequest, ConsoleRoute } from './handler.ts';
 import { fromJson, toJson } from './proto-json.ts';
+import { PREVIEW_HEADER, previewHeaders } from '../../../shared/rpc/preview-header.ts';
 
 const STREAMED_REQUESTS_MAX = 1024;
 
@@ -47,11 +48,12 @@ async function* lines(
   }
 }
 
-async function handle({ params, body, calls, signal }: ConsoleRequest): Promise<Response> {
+async function handle({ params, headers, body, calls, signal }: ConsoleRequest): Promise<Response> {
   const name = `${params['service']}/${params['method']}`;
   const method = METHODS.get(name);
   if (method === undefined) throw new ApiError(404, `cannot call ${name}: no such call`);
-  const responses = calls.call(method.path, requestsOf(method, body), { signal });
+  const metadata = previewHeaders(headers[PREVIEW_HEADER]?.toString());
+  const responses = calls.call(method.path, requestsOf(method, body), { signal, metadata });
   const render = (bytes: Uint8Array): unknown =>
     toJson(method.response.name, method.response.decode(bytes));
   if (!method.responseStream) {

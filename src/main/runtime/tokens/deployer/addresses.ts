@@ -5,6 +5,7 @@ import {
   portOptionsOf,
   protocolWord,
 } from '../../../../shared/model/networks/port-options.ts';
+import { isHostOfPreview } from '../../../../shared/model/previews.ts';
 import { authTarget } from '../../../../shared/model/routes/route-options.ts';
 import { parseRoute, type Route } from '../../../../shared/model/routes/route-syntax.ts';
 import { ofStack } from '../../../../shared/stack/labels.ts';
@@ -49,7 +50,7 @@ export function portFindings(
     listenersOf(spec, port).flatMap((listener) =>
       unlessAllowed(
         allowed.has(listener) || allowed.has(portText(port)),
-        `the published port ${listener} (see --hosts)`,
+        `the published port ${listener}${own.isPreview ? '' : ' (see --hosts)'}`,
         port,
       ),
     ),
@@ -58,6 +59,11 @@ export function portFindings(
 
 function hostFindings(route: Route, { own }: Checking): readonly Finding[] {
   const { host } = route;
+  const { stack } = own.token;
+  if (own.isPreview && !isHostOfPreview(host, stack))
+    return [
+      { text: `the host name ${host}, which is neither ${stack}.DOMAIN nor NAME--${stack}.DOMAIN` },
+    ];
   const names = [...hostsOf(own.services), ...own.token.hosts];
   // A longer path, a weight or a more exact name would take the other service's requests, and some options
   // apply to a whole host.
@@ -71,7 +77,7 @@ function hostFindings(route: Route, { own }: Checking): readonly Finding[] {
         value: { ...route, port: 0, authBasic: '' },
       },
     ];
-  const isAllowed = names.some((name) => coversHost(name, host));
+  const isAllowed = own.isAdmins || names.some((name) => coversHost(name, host));
   return unlessAllowed(isAllowed, `the host name ${host} (see --hosts)`);
 }
 

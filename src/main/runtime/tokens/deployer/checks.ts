@@ -24,18 +24,27 @@ const TEXT_MAX = 200;
 /** Of a service's labels and of its mounts. Each may be compared with every other service. */
 const ITEMS_MAX = 500;
 
+function fixText(findings: readonly Finding[]): string {
+  const fixes = new Set(findings.flatMap(({ fix }) => (fix === undefined ? [] : `"${fix}"`)));
+  return fixes.size > 0
+    ? `write ${[...fixes].join(' and ')}`
+    : 'remove the setting with "KEY: !reset null", or replace it with "KEY: !override VALUE"';
+}
+
 /** @throws RpcError PermissionDenied if there are any */
-export function refuse({ token }: Ownership, findings: readonly Finding[]): void {
+export function refuse({ token, isPreview }: Ownership, findings: readonly Finding[]): void {
   if (findings.length === 0) return;
   // A deploy derives this label from a bind mount, so the mount is named first.
   const texts = [...new Set(findings.map(({ text }) => text.slice(0, TEXT_MAX)))].toSorted(
     (a, b) =>
       Number(a.includes(MOUNT_LABELS.createPath)) - Number(b.includes(MOUNT_LABELS.createPath)),
   );
+  const list = `${texts.slice(0, SHOWN_MAX).join(', ')}${texts.length > SHOWN_MAX ? ' and more' : ''}`;
   throw new RpcError(
     Code.PERMISSION_DENIED,
-    `token ${token.name} is limited to stack ${token.stack}, and may not add or change ` +
-      `${texts.slice(0, SHOWN_MAX).join(', ')}${texts.length > SHOWN_MAX ? ' and more' : ''}; an admin must deploy this once`,
+    isPreview
+      ? `preview ${token.stack} may not have ${list}. In the previews' Compose file, ${fixText(findings)}`
+      : `token ${token.name} is limited to stack ${token.stack}, and may not add or change ${list}; an admin must deploy this once`,
   );
 }
 
@@ -43,7 +52,7 @@ const inStack = (own: Ownership, spec: Pick<ServiceSpec, 'annotations'>): readon
   unlessAllowed(own.has({ spec }), `${spec.annotations.name}, which is not in that stack`);
 
 /** A task of the process executor runs on the host itself. */
-function refuseProcesses({ view, token }: Ownership, { annotations }: ServiceSpec): void {
+function refuseProcesses({ view, subject }: Ownership, { annotations }: ServiceSpec): void {
   if (annotations.labels[RUNTIME_LABEL]) return;
   const node = [...view.nodes.all()].find(({ description }) =>
     hasRuntime(description?.engine?.plugins, 'process'),
@@ -51,7 +60,7 @@ function refuseProcesses({ view, token }: Ownership, { annotations }: ServiceSpe
   if (node === undefined) return;
   throw new RpcError(
     Code.PERMISSION_DENIED,
-    `token ${token.name} may only run containers, but node ${node.description?.hostname} runs tasks as processes; ` +
+    `${subject} may only run containers, but node ${node.description?.hostname} runs tasks as processes; ` +
       `add ${RUNTIME_LABEL}=docker to the service's deploy.labels`,
   );
 }

@@ -3,7 +3,12 @@ import type { ServiceSpec } from '../../../../shared/wire/gen/specs.ts';
 import type { Ownership } from './ownership.ts';
 
 /** A setting that only an admin may add. A deployer may keep it while `text` and `value` stay the same. */
-export type Finding = { readonly text: string; readonly value?: unknown };
+export type Finding = {
+  readonly text: string;
+  readonly value?: unknown;
+  /** What ends it in a preview's Compose file, such as `ports: !reset []`. */
+  readonly fix?: string;
+};
 
 export type Checking = {
   readonly own: Ownership;
@@ -24,3 +29,7 @@ export const hostAccess = (
   value: unknown,
   { task }: ServiceSpec,
 ): readonly Finding[] => [{ text, value: [value, task.placement?.constraints ?? []] }];
+
+/** Gives the findings this fix, unless they have a more exact one. */
+export const withFix = (fix: string, findings: readonly Finding[]): readonly Finding[] =>
+  findings.map((finding) => ({ fix, ...finding }));

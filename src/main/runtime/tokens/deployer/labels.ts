@@ -3,7 +3,7 @@ import { type Carrier, isKeyOf, type Label } from '../../../../shared/model/labe
 import { HOST_LABEL_PREFIX } from '../../../../shared/model/tasks/host-access.ts';
 import { ROUTE_LABEL_PREFIX } from '../../../../shared/model/routes/http-routes.ts';
 import { routeFindings } from './addresses.ts';
-import { type Checking, type Finding, hostAccess, unlessAllowed } from './finding.ts';
+import { type Checking, type Finding, hostAccess, unlessAllowed, withFix } from './finding.ts';
 import { LABELS, OWN_PREFIX } from '../../../../shared/model/labels/table.ts';
 
 type Labels = Readonly<Record<string, string>>;
@@ -49,7 +49,8 @@ export function labelFindings(
 export function serviceLabelFindings(labels: Labels, checking: Checking): readonly Finding[] {
   const { own } = checking;
   return Object.entries(labels).flatMap(([key, value]) => {
-    if (key.startsWith(ROUTE_LABEL_PREFIX)) return routeFindings(value, checking);
+    if (key.startsWith(ROUTE_LABEL_PREFIX))
+      return withFix('x-skein: { routes: !override [...] }', routeFindings(value, checking));
     // Checked with their ports.
     if (isKeyOf(LABELS.port, key)) return [];
     if (!isKeyOf(LABELS.dependsOn, key))

@@ -8,11 +8,12 @@ import { isLocalVolume } from '../../../../shared/model/data/volumes.ts';
 import { imageComponent } from '../../../../shared/spec/image-names.ts';
 import { stackOf } from '../../../../shared/stack/labels.ts';
 import type { Service } from '../../../../shared/wire/gen/objects.ts';
-import type { ApiToken } from '../../../../shared/wire/gen/tokens.ts';
 import { loginFor } from '../../../workloads/images/registries/stored.ts';
 import { IMAGES } from '../../../workloads/images/stored.ts';
 import type { View } from '../../../cluster/store/view.ts';
 import { volumeRecords } from '../../../workloads/volumes/stored.ts';
+import { isOfPreview } from '../../../workloads/previews/stored.ts';
+import type { ScopedToken } from '../stack-scope.ts';
 import { allTokens } from '../stored.ts';
 
 const SLOT = /\{\{ *\.Task\.Slot *\}\}/g;
@@ -27,19 +28,33 @@ export function repositoryOf(image: string): string {
 
 export class Ownership {
   readonly view: View;
-  readonly token: ApiToken;
+  readonly token: ScopedToken;
   readonly services: readonly Service[];
   /** The services of other stacks, and of none. */
   readonly others: readonly Service[];
   /** The prefixes of stacks such as `shop_staging`, whose names also begin with `shop_`. */
   #longer: readonly string[] | undefined;
 
-  constructor(view: View, token: ApiToken) {
+  constructor(view: View, token: ScopedToken) {
     this.view = view;
     this.token = token;
     const groups = Map.groupBy(view.services.all(), (service) => this.has(service));
     this.services = groups.get(true) ?? [];
     this.others = groups.get(false) ?? [];
+  }
+
+  get isPreview(): boolean {
+    return this.token.pattern !== undefined;
+  }
+
+  /** An admin's preview has a deployer's limits, but no token lists its host names and images. */
+  get isAdmins(): boolean {
+    return this.isPreview && this.token.role === 'admin';
+  }
+
+  /** Who is refused, for messages. */
+  get subject(): string {
+    return this.isPreview ? `preview ${this.token.stack}` : `token ${this.token.name}`;
   }
 
   has(object: Parameters<typeof stackOf>[0] | undefined): boolean {
@@ -118,6 +133,7 @@ export class Ownership {
   }
 
   mayRun(image: string): boolean {
+    if (this.isAdmins) return true;
     const reference = parseImageReference(image);
     // An engine also finds an image by the beginning of its ID.
     if (reference === undefined || /^(?:sha256:)?[\da-f]+$/.test(image)) return false;
@@ -131,11 +147,12 @@ export class Ownership {
     return !this.#isPrivateToOthers(image);
   }
 
-  /** Whether only other stacks use its repository, and with a login. */
+  /** Whether only other stacks use its repository, and with a login. A preview makes no repository private. */
   #isPrivateToOthers(image: string): boolean {
     const repository = repositoryOf(image);
     if (repository.startsWith('docker.io/library/')) return false;
-    const uses = [...this.services, ...this.others].flatMap((service) => {
+    const others = this.others.filter((service) => !isOfPreview(this.view, service));
+    const uses = [...this.services, ...others].flatMap((service) => {
       const { runtime } = service.spec.task;
       if (runtime?.case !== 'container' || repositoryOf(runtime.value.image) !== repository)
         return [];

@@ -34,8 +34,8 @@ export function checkQuota(own: Ownership, spec: Payload, stored?: Payload): voi
   if (added <= 0 || used + added <= limit) return;
   throw new RpcError(
     Code.RESOURCE_EXHAUSTED,
-    `token ${token.name} may store at most ${sizeText(limit)} of ${isSent(spec) ? 'sent files' : 'secrets and configs'} ` +
-      `in stack ${token.stack}; remove some, or let an admin deploy this` +
+    `${own.subject} may store at most ${sizeText(limit)} of ${isSent(spec) ? 'sent files' : 'secrets and configs'} ` +
+      `in stack ${token.stack}; remove some${own.isPreview ? '' : ', or let an admin deploy this'}` +
       (ofVariables > 0 ? `. Its stored variables take ${sizeText(ofVariables)} of that` : ''),
   );
 }

@@ -5,6 +5,7 @@
 import { isSocketMount, labelledSocketMode } from '../../../../shared/model/tasks/docker-socket.ts';
 import type { ReferenceKind } from '../../../../shared/model/services/spec-references.ts';
 import { isLocalVolume } from '../../../../shared/model/data/volumes.ts';
+import { declaringStackOf } from '../../../../shared/stack/labels.ts';
 import type { ContainerSpec, ServiceSpec, TaskSpec } from '../../../../shared/wire/gen/specs.ts';
 import {
   type Mount,
@@ -14,7 +15,7 @@ import {
   type Resources,
 } from '../../../../shared/wire/gen/types.ts';
 import { portFindings } from './addresses.ts';
-import { type Checking, type Finding, hostAccess, unlessAllowed } from './finding.ts';
+import { type Checking, type Finding, hostAccess, unlessAllowed, withFix } from './finding.ts';
 import { containerLabelFindings, labelFindings, serviceLabelFindings } from './labels.ts';
 
 type Check<T> = (value: T, checking: Checking) => readonly Finding[];
@@ -33,6 +34,11 @@ const each =
   <T>(check: Check<T>): Check<readonly T[]> =>
   (items, checking) =>
     items.flatMap((item) => check(item, checking));
+
+const fixedBy =
+  <T>(fix: string, check: Check<T>): Check<T> =>
+  (value, checking) =>
+    withFix(fix, check(value, checking));
 
 const fields =
   <T>(checks: { readonly [K in keyof T]: Check<T[K]> }): Check<T | undefined> =>
@@ -92,6 +98,9 @@ const mount: Check<Mount> = (value, { own, spec }) => {
   if (!isLocalVolume({ ...value, source: source || 'anonymous' })) {
     return hostAccess(`a volume driver or its options at ${value.target}`, kept, spec);
   }
+  // The removal of a preview would leave an external volume behind.
+  const isExternal = source !== '' && own.isPreview && declaringStackOf(value) === undefined;
+  if (isExternal) return [{ text: `the external volume ${source}` }];
   return [
     ...unlessAllowed(source === '' || own.hasVolume(source), `the volume ${source}`, kept),
     ...labelFindings('volume', volumeOptions?.labels ?? {}, own.token.stack),
@@ -106,17 +115,29 @@ const LOG_DRIVERS = new Set(['', 'json-file', 'local', 'none']);
 const container = fields<ContainerSpec>({
   image: (image, { own }) => unlessAllowed(own.mayRun(image), `the image ${image}`),
   labels: containerLabelFindings,
-  mounts: each(mount),
-  secrets: each(({ secretId }, checking) => reference('secret', secretId, checking)),
-  configs: each(({ configId }, checking) => reference('config', configId, checking)),
-  privileges: fields<Privileges>({
-    credentialSpec: adminOnly('a credential spec'),
-    selinuxContext: adminOnly('an SELinux label'),
-    seccomp: adminOnly('a seccomp profile'),
-    apparmor: adminOnly('an AppArmor profile'),
-    noNewPrivileges: ALLOWED,
-  }),
-  capabilityAdd: each((name, { spec }) => hostAccess(`the capability ${name}`, undefined, spec)),
+  mounts: fixedBy('volumes: !override [...]', each(mount)),
+  secrets: fixedBy(
+    'secrets: !override [...]',
+    each(({ secretId }, checking) => reference('secret', secretId, checking)),
+  ),
+  configs: fixedBy(
+    'configs: !override [...]',
+    each(({ configId }, checking) => reference('config', configId, checking)),
+  ),
+  privileges: fixedBy(
+    'security_opt: !reset []',
+    fields<Privileges>({
+      credentialSpec: adminOnly('a credential spec'),
+      selinuxContext: adminOnly('an SELinux label'),
+      seccomp: adminOnly('a seccomp profile'),
+      apparmor: adminOnly('an AppArmor profile'),
+      noNewPrivileges: ALLOWED,
+    }),
+  ),
+  capabilityAdd: fixedBy(
+    'cap_add: !reset []',
+    each((name, { spec }) => hostAccess(`the capability ${name}`, undefined, spec)),
+  ),
   isolation: adminOnly('an isolation mode'),
   oomScoreAdj: (score) => unlessAllowed(score >= 0, 'a negative oom_score_adj', score),
   ulimits: each((limit) =>
@@ -162,13 +183,14 @@ const task = fields<TaskSpec>({
     swapBytes: ALLOWED,
     memorySwappiness: ALLOWED,
   }),
-  logDriver: (driver) =>
+  logDriver: fixedBy('logging: !reset null', (driver) =>
     unlessAllowed(
       LOG_DRIVERS.has(driver?.name ?? '') && isUnset(driver?.options),
       'a log driver or its options',
       driver,
     ),
-  networks: each(attachment),
+  ),
+  networks: fixedBy('networks: !override [...]', each(attachment)),
   resourceReferences: adminOnly('resource references'),
   restart: ALLOWED,
   placement: ALLOWED,
@@ -183,7 +205,10 @@ export const serviceFindings = fields<ServiceSpec>({
   }),
   task,
   networks: each(attachment),
-  endpoint: fields<NonNullable<ServiceSpec['endpoint']>>({ ports: portFindings, mode: ALLOWED }),
+  endpoint: fields<NonNullable<ServiceSpec['endpoint']>>({
+    ports: fixedBy('ports: !reset []', portFindings),
+    mode: ALLOWED,
+  }),
   mode: ALLOWED,
   update: ALLOWED,
   rollback: ALLOWED,
