@@ -27,6 +27,7 @@ import { LISTENER_ROUTES } from '../src/workers/http/listener-routes.ts';
 import { HttpApi, startWithConsole } from './support/http-api.ts';
 import { CALL, Nodes, TIMEOUT_MS } from './support/nodes.ts';
 import { until } from './support/until.ts';
+import { PREVIEW_HEADER } from '../src/shared/rpc/preview-header.ts';
 
 const PAGE = 'docs/reference/permissions.md';
 const BEGIN = '<!-- table: made by test/security.test.ts -->\n';
@@ -313,11 +314,19 @@ describe('who may call what', () => {
       title,
       api: new HttpApi(manager, bearers[at]),
     }));
+    using cluster = connect(nodes.socket('one'));
+    const pattern = { name: 'pattern', role: 'deployer', stack: 'shop-pr-*' } as const;
+    const { bearer } = await createToken(cluster, pattern);
+    const headers = { [PREVIEW_HEADER]: 'shop-pr-1' };
+    holders.push({ title: 'pattern', api: new HttpApi(manager, bearer, { headers }) });
+    const deployer = TOKENS.findIndex(({ title }) => title === 'deployer');
     const rows = new Map<Call, readonly Cell[]>();
     for (const call of CALLS) {
       const name = `${call.service}/${call.name}`;
       const cells = await Promise.all(holders.map(({ api }) => tokenCellOf(api, name)));
       rows.set(call, cells);
+      const isPatterns = ['Previews/ClaimPreview', 'Volumes/RemoveStackData'].includes(name);
+      assert.equal(cells.at(-1), isPatterns ? 'yes' : cells[deployer], `${name} by a pattern`);
       for (const [at, { title, options, may }] of TOKENS.entries()) {
         const isGranted = may.includes(call.method.access ?? '');
         // Which calls can be limited to a stack is in the table.
