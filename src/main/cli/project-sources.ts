@@ -9,7 +9,7 @@ import { ConfigError } from '../../shared/stack/problems.ts';
 import { FILE_BYTES_MAX } from '../../shared/stack/source/limits.ts';
 import { CommandError, ExitCode, reading } from './command-error.ts';
 import { machine } from './machine.ts';
-import { namePreview } from './named-stack.ts';
+import { namePreview, nameStack } from './named-stack.ts';
 import {
   defaultListsFor,
   findComposeFiles,
@@ -100,7 +100,7 @@ export async function readStackList(
   return list;
 }
 
-/** The files of a command that reads the services. If they are a preview's, its calls name that. @param exitCode if there are none @throws CommandError */
+/** The files of a command that reads the services. Its calls then name a listed stack. @param exitCode if there are none @throws CommandError */
 export async function stackFiles(
   flags: ProjectFlags,
   name: string | undefined,
@@ -109,6 +109,7 @@ export async function stackFiles(
 ): Promise<ProjectFiles> {
   const list = await readStackList(flags, terminal);
   const files = list?.filesOf(name) ?? plainFiles(flags, exitCode);
+  if (list !== undefined) nameStack(name ?? list.chosen);
   if (files.preview !== undefined) namePreview(files.preview);
   return files;
 }

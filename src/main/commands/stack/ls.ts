@@ -2,6 +2,7 @@
 import { ClientCommand, listFlags } from '../../cli/base-commands/client-command.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { filtersOf } from '../../cli/flags/filters.ts';
+import { nameStack } from '../../cli/named-stack.ts';
 import { ageText } from '../../cli/present/age.ts';
 import { stackState } from '../../cli/present/conditions.ts';
 import { type Column, tableOf } from '../../cli/present/table.ts';
@@ -12,6 +13,7 @@ import { serviceConditions } from '../../../shared/client/service-conditions.ts'
 import { stackOf } from '../../../shared/stack/labels.ts';
 import { byAlphabet } from '../../../shared/kit/alphabet.ts';
 import { millisOf } from '../../../shared/model/time.ts';
+import { Code, unless } from '../../../shared/rpc/errors.ts';
 import type { Json } from '../../../shared/spec/message-json.ts';
 import type { Preview } from '../../../shared/wire/gen/previews.ts';
 
@@ -39,25 +41,34 @@ const previewJson = ({ pattern, urls, commit, dirty, createdAt }: Preview): Json
   createdAt: new Date(millisOf(createdAt)).toISOString(),
 });
 
-/** A preview is listed even without services, because it counts toward its pattern's limit until it is removed. */
-async function readStacks(cluster: Cluster): Promise<readonly (Row | PreviewRow)[]> {
-  const [{ services }, conditions, previews] = await Promise.all([
+async function readServices(cluster: Cluster) {
+  const [{ services }, conditions] = await Promise.all([
     cluster.control.ListServices({}),
     serviceConditions(cluster),
-    listPreviews(cluster),
   ]);
   const byStack = Map.groupBy(services, stackOf);
   const rowOf = (name: string): Row => {
     const own = byStack.get(name) ?? [];
     return { name, services: own.length, ...stackState(own.map(({ id }) => conditions?.get(id))) };
   };
-  const ordinary = [...byStack.keys()]
-    .filter((name) => name !== undefined)
-    .filter((name) => previews.every(({ stack }) => stack !== name));
-  return [
-    ...ordinary.toSorted(byAlphabet).map(rowOf),
-    ...previews.map((preview) => ({ ...rowOf(preview.stack), preview })),
-  ];
+  return { names: [...byStack.keys()].filter((name) => name !== undefined), rowOf };
+}
+
+/** A preview is listed even without services, because it counts toward its pattern's limit until it is removed. */
+async function readStacks(cluster: Cluster): Promise<readonly (Row | PreviewRow)[]> {
+  // A pattern's key sees services only in calls that name their preview.
+  nameStack(undefined);
+  const [all, previews] = await Promise.all([
+    unless(Code.PERMISSION_DENIED, readServices(cluster)),
+    listPreviews(cluster),
+  ]);
+  const ordinary = all?.names.filter((name) => previews.every(({ stack }) => stack !== name));
+  const rows: (Row | PreviewRow)[] = (all && ordinary?.toSorted(byAlphabet).map(all.rowOf)) ?? [];
+  for (const preview of previews) {
+    nameStack(preview.stack);
+    rows.push({ ...(all ?? (await readServices(cluster))).rowOf(preview.stack), preview });
+  }
+  return rows;
 }
 
 export class StackLsCommand extends ClientCommand {

@@ -5,10 +5,11 @@
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { dirname, resolve } from 'node:path';
+import { isPattern } from '../../../shared/model/previews.ts';
 import { grants } from '../../../shared/model/tokens.ts';
 import { BRIEF } from '../../../shared/rpc/brief.ts';
 import { Code, RpcError } from '../../../shared/rpc/errors.ts';
-import { PREVIEW_HEADER } from '../../../shared/rpc/preview-header.ts';
+import { previewHeaders, previewOfCall, STACK_HEADER } from '../../../shared/rpc/preview-header.ts';
 import { Encoded, type Method } from '../../../shared/rpc/service.ts';
 import { UNDO_HEADER } from '../../../shared/rpc/undo-header.ts';
 import { WATCH_ONCE } from '../../../shared/rpc/watch-once.ts';
@@ -52,7 +53,6 @@ async function* encoded(method: Method, requests: unknown): AsyncGenerator<Uint8
 function servicesFor(gate: TokenGate, token: ApiToken): readonly Implementation[] {
   // A brief task lacks the label of its stack.
   const headers = [
-    PREVIEW_HEADER,
     UNDO_HEADER,
     ...Object.keys({ ...WATCH_ONCE, ...(token.stack === '' && BRIEF) }),
   ];
@@ -62,14 +62,19 @@ function servicesFor(gate: TokenGate, token: ApiToken): readonly Implementation[
       const first = await rest.next();
       if (first.done === true)
         throw new RpcError(Code.INVALID_ARGUMENT, 'received no request message');
+      const [stack] = (isPattern(token.stack) && call.header?.(STACK_HEADER)) || [];
+      const preview = previewOfCall(call) ?? stack;
       let response: Encoded | undefined;
       await gate.call(token, {
         path: method.path,
         request: first.value,
         moreRequests: rest,
-        metadata: headers.flatMap((name) =>
-          (call.header?.(name) ?? []).map((value) => [name, value] as const),
-        ),
+        metadata: [
+          ...Object.entries(previewHeaders(preview)),
+          ...headers.flatMap((name) =>
+            (call.header?.(name) ?? []).map((value) => [name, value] as const),
+          ),
+        ],
         signal: call.signal,
         write: async (bytes) => {
           if (method.responseStream) await call.write(new Encoded(bytes));

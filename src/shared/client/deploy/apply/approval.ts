@@ -6,7 +6,7 @@ import type { GetSpecApprovalRequest } from '../../../wire/gen/tokens.ts';
 import { type Codec, EMPTY_BYTES, type Init } from '../../../wire/runtime.ts';
 import type { Cluster } from '../../cluster.ts';
 import { ClientError } from '../../errors.ts';
-import { decodeSpec, type Plan, type Step, stepText } from '../steps.ts';
+import { decodeSpec, encodeSpec, type Plan, type Step, stepText } from '../steps.ts';
 
 const isRestricted = async ({ tokens }: Cluster): Promise<boolean> =>
   (await unless(Code.UNIMPLEMENTED, tokens.GetSpecApproval({})))?.isRestricted === true;
@@ -42,7 +42,7 @@ function questionOf(step: Step): Init<GetSpecApprovalRequest> | undefined {
 
 async function refusalsOf(
   { tokens }: Cluster,
-  { steps }: Plan,
+  { steps }: Pick<Plan, 'steps'>,
   isLater: boolean,
 ): Promise<string[]> {
   const refusals: string[] = [];
@@ -61,11 +61,26 @@ async function refusalsOf(
 }
 
 /** @throws ClientError `refused`, with a line for each step */
-export async function requireApproved(cluster: Cluster, plan: Plan): Promise<void> {
+export async function requireApproved(cluster: Cluster, plan: Pick<Plan, 'steps'>): Promise<void> {
   if (!(await isRestricted(cluster))) return;
   const refusals = await refusalsOf(cluster, plan, false);
   if (refusals.length > 0) throw new ClientError('refused', refusals);
 }
+
+/** Like `requireApproved`, for services whose plan is refused and so has no steps. */
+export const requireApprovedServices = (
+  cluster: Cluster,
+  specs: readonly ServiceSpec[],
+): Promise<void> =>
+  requireApproved(cluster, {
+    steps: specs.map((spec) => ({
+      op: 'create',
+      kind: 'service',
+      name: spec.annotations.name,
+      id: '',
+      spec: encodeSpec(ServiceSpec, spec),
+    })),
+  });
 
 /** Whether the caller's next command would be refused this plan. */
 export const needsAdminLater = async (
