@@ -1,6 +1,7 @@
 /** A deploy of a preview's name under an exact entry of `x-skein.stacks`, which makes it an ordinary stack. */
 import type { Cluster } from '../../../shared/client/cluster.ts';
-import { ifOffered } from '../../../shared/client/consequences/check.ts';
+import { resuming } from '../../../shared/client/deploy/apply/resume.ts';
+import { hasPreview } from '../../../shared/client/previews.ts';
 import { getVariables, setVariables } from '../../../shared/client/variables.ts';
 import { patternOf } from '../../../shared/model/previews.ts';
 import { CommandError } from '../command-error.ts';
@@ -19,11 +20,9 @@ export async function makeOrdinary(
   flags: DangerFlags & { readonly 'dry-run': boolean },
   terminal: Terminal,
 ): Promise<void> {
-  const pattern = patternOf(stack);
-  const listed = pattern && (await ifOffered(cluster.previews.ListPreviews({ pattern })));
-  if (!listed || !listed.previews.some((each) => each.stack === stack)) return;
+  if (!(await resuming(cluster, () => hasPreview(cluster, stack), { isFirstCall: true }))) return;
   const consequence =
-    `Stack ${stack} is a preview of ${pattern}, but x-skein.stacks lists it by name. The deploy first makes it an ordinary stack, which needs an admin. ` +
+    `Stack ${stack} is a preview of ${patternOf(stack)}, but x-skein.stacks lists it by name. The deploy first makes it an ordinary stack, which needs an admin. ` +
     "It keeps its data and the pattern's variables, and sends alerts. The pattern's keys can no longer deploy or remove it.";
   if (flags['refuse-dangerous'] === true)
     throw new CommandError(`cannot deploy stack ${stack} with --refuse-dangerous. ${consequence}`);

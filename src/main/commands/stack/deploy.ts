@@ -142,7 +142,11 @@ export class StackDeployCommand extends ClientCommand {
         terminal.out(planOf(plan.changes));
         return reportDangers(plan, flags, terminal);
       }
-      if (written.listedBy === 'pattern') await claimPreview(cluster, stack);
+      if (written.listedBy === 'pattern')
+        await resuming(cluster, () => claimPreview(cluster, stack), {
+          ...options,
+          isFirstCall: true,
+        });
       // The lock covers the build, or a slow build could replace the code of a later deploy.
       return withInterruptibleLock(
         cluster,

@@ -48,10 +48,18 @@ test('previews', async (t) => {
   const through =
     (own: string) =>
     (name: Parameters<typeof run>[0], line = '', input = '') =>
-      run(name, [`--socket=${own}`, ...line.split(' ').filter(Boolean)], new FakeTerminal({ input }));
+      run(
+        name,
+        [`--socket=${own}`, ...line.split(' ').filter(Boolean)],
+        new FakeTerminal({ input }),
+      );
   const admin = through(socket);
   await admin('token:create', 'ci --role=deployer --stack=shop-pr-* --hosts=*.preview.test');
-  const opened = await channel.service('TokenSockets').Open({ name: 'ci' })[Symbol.asyncIterator]().next();
+  const opened = await channel
+    .service('TokenSockets')
+    .Open({ name: 'ci' })
+    [Symbol.asyncIterator]()
+    .next();
   const key = through(opened.done === true ? assert.fail() : opened.value.path);
   const variablesOf = async (name: string): Promise<readonly string[]> =>
     containerOf((await findService(cluster.control, name)).spec).env;
@@ -66,20 +74,29 @@ test('previews', async (t) => {
     await admin('env:set', '--stack=shop-pr-* PASSWORD', 'preview');
   });
 
-  await t.test('what production has taken is refused with its fix, and a plan creates nothing', async () => {
-    for (const skein of [admin, key]) {
-      await write('preview.yaml', previewFile(ROUTES));
-      await assert.rejects(skein('stack:diff', 'shop-pr-1'), /ports: !reset \[\]/);
-      await write('preview.yaml', previewFile(PORTS));
-      await assert.rejects(skein('deploy', '--dry-run shop-pr-1'), /routes: !override/);
-      await write('preview.yaml', previewFile(PORTS, ROUTES));
-      assert.match((await skein('stack:diff', 'shop-pr-1')).stdout, /create service shop-pr-1_web/);
-    }
-    assert.equal((await admin('stack:ls', '-q')).stdout, 'shop\n');
-  });
+  await t.test(
+    'what production has taken is refused with its fix, and a plan creates nothing',
+    async () => {
+      for (const skein of [admin, key]) {
+        await write('preview.yaml', previewFile(ROUTES));
+        await assert.rejects(skein('stack:diff', 'shop-pr-1'), /ports: !reset \[\]/);
+        await write('preview.yaml', previewFile(PORTS));
+        await assert.rejects(skein('deploy', '--dry-run shop-pr-1'), /routes: !override/);
+        await write('preview.yaml', previewFile(PORTS, ROUTES));
+        assert.match(
+          (await skein('stack:diff', 'shop-pr-1')).stdout,
+          /create service shop-pr-1_web/,
+        );
+      }
+      assert.equal((await admin('stack:ls', '-q')).stdout, 'shop\n');
+    },
+  );
 
   await t.test("a deploy's result is the URL, and it has the pattern's variables", async () => {
-    for (const [skein, stack] of [[admin, 'shop-pr-1'], [key, 'shop-pr-2']] as const) {
+    for (const [skein, stack] of [
+      [admin, 'shop-pr-1'],
+      [key, 'shop-pr-2'],
+    ] as const) {
       const { stdout } = await skein('deploy', `--detach ${stack}`);
       assert.equal(stdout, `http://${stack}.preview.test\n`);
       assert.deepEqual(await variablesOf(`${stack}_web`), ['PASSWORD=preview']);
@@ -88,7 +105,10 @@ test('previews', async (t) => {
 
   await t.test('[MNG240] stack ls and the console show previews apart', async () => {
     await admin('env:set', '--stack=web PASSWORD', 'web');
-    await admin('deploy', `--detach web -c compose.yaml -c ${await write('web.yaml', previewFile(PORTS, ROUTES))}`);
+    await admin(
+      'deploy',
+      `--detach web -c compose.yaml -c ${await write('web.yaml', previewFile(PORTS, ROUTES))}`,
+    );
     await cluster.previews.ClaimPreview({ stack: 'shop-pr-3' });
     const table = String.raw`\n\nPREVIEW +URL +COMMIT +AGE +SERVICES +STATE\nshop-pr-1 +http://shop-pr-1.preview.test .*second.* 1 +idle\nshop-pr-2 .*\nshop-pr-3 .* 0 +unknown\n$`;
     assert.match((await admin('stack:ls')).stdout, new RegExp(`^NAME.*\nshop .*\nweb .*${table}`));
@@ -104,8 +124,14 @@ test('previews', async (t) => {
     const api = await ConsoleApi.logIn((await createConsoleLogin(cluster, 'ana')).url);
     using live = await api.live({ view: 'services' });
     const { services, previews } = await live.until(({ view }) => view);
-    assert.deepEqual(services.map(({ stack }) => stack), ['shop', 'web', 'shop-pr-1', 'shop-pr-2']);
-    assert.deepEqual(previews.map(({ stack }) => stack), ['shop-pr-1', 'shop-pr-2', 'shop-pr-3']);
+    assert.deepEqual(
+      services.map(({ stack }) => stack),
+      ['shop', 'web', 'shop-pr-1', 'shop-pr-2'],
+    );
+    assert.deepEqual(
+      previews.map(({ stack }) => stack),
+      ['shop-pr-1', 'shop-pr-2', 'shop-pr-3'],
+    );
   });
 
   await t.test('[MNG241] without the files, a command names its preview too', async () => {
@@ -125,24 +151,33 @@ test('previews', async (t) => {
     await key('logs', '--stack=shop-pr-2');
     await assert.rejects(key('stack:rm', '--volumes --yes shop'), /limited to the previews/);
     const { stderr } = await key('stack:rm', '--volumes --yes shop-pr-2 shop-pr-3 shop-pr-4');
-    assert.equal(stderr, 'Note: stack shop-pr-4 has no services or volumes to remove; check the name\n');
+    assert.equal(
+      stderr,
+      'Note: stack shop-pr-4 has no services or volumes to remove; check the name\n',
+    );
     assert.equal((await key('stack:ls', '-q')).stdout, 'shop-pr-1\n');
   });
 
-  await t.test('[MNG242] an entry of its own makes a preview ordinary, if an admin consents', async () => {
-    await write('compose.yaml', composeFile('shop-pr-1: { files: preview.yaml }'));
-    assert.match((await admin('stack:diff', 'shop-pr-1')).stderr, /Warning: .* makes it an ordinary stack/);
-    await assert.rejects(admin('deploy', 'shop-pr-1'), /ordinary stack.* Add --yes/);
-    await assert.rejects(admin('deploy', '--yes --refuse-dangerous shop-pr-1'), /ordinary stack/);
-    await assert.rejects(key('deploy', '--yes shop-pr-1'), /MakeOrdinary.* admin/);
-    assert.equal((await key('stack:ls', '-q')).stdout, 'shop-pr-1\n');
-    await admin('deploy', '--detach --yes shop-pr-1');
-    assert.equal((await key('stack:ls', '-q')).stdout, '');
-    await admin('env:set', '--yes --stack=shop-pr-* PASSWORD', 'later');
-    await admin('deploy', '--detach shop-pr-1');
-    assert.deepEqual(await variablesOf('shop-pr-1_web'), ['PASSWORD=preview']);
-    await assert.rejects(key('stack:rm', '--volumes --yes shop-pr-1'), /an ordinary stack/);
-    await write('compose.yaml', composeFile());
-    await assert.rejects(admin('deploy', 'shop-pr-1'), /an ordinary stack/);
-  });
+  await t.test(
+    '[MNG242] an entry of its own makes a preview ordinary, if an admin consents',
+    async () => {
+      await write('compose.yaml', composeFile('shop-pr-1: { files: preview.yaml }'));
+      assert.match(
+        (await admin('stack:diff', 'shop-pr-1')).stderr,
+        /Warning: .* makes it an ordinary stack/,
+      );
+      await assert.rejects(admin('deploy', 'shop-pr-1'), /ordinary stack.* Add --yes/);
+      await assert.rejects(admin('deploy', '--yes --refuse-dangerous shop-pr-1'), /ordinary stack/);
+      await assert.rejects(key('deploy', '--yes shop-pr-1'), /MakeOrdinary.* admin/);
+      assert.equal((await key('stack:ls', '-q')).stdout, 'shop-pr-1\n');
+      await admin('deploy', '--detach --yes shop-pr-1');
+      assert.equal((await key('stack:ls', '-q')).stdout, '');
+      await admin('env:set', '--yes --stack=shop-pr-* PASSWORD', 'later');
+      await admin('deploy', '--detach shop-pr-1');
+      assert.deepEqual(await variablesOf('shop-pr-1_web'), ['PASSWORD=preview']);
+      await assert.rejects(key('stack:rm', '--volumes --yes shop-pr-1'), /an ordinary stack/);
+      await write('compose.yaml', composeFile());
+      await assert.rejects(admin('deploy', 'shop-pr-1'), /an ordinary stack/);
+    },
+  );
 });

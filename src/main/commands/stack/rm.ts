@@ -11,6 +11,7 @@ import {
 } from '../../../shared/client/deploy/remove.ts';
 import type { LockOptions } from '../../../shared/client/deploy/apply/lock.ts';
 import { ClientError } from '../../../shared/client/errors.ts';
+import { hasPreview } from '../../../shared/client/previews.ts';
 import type { CheckOptions } from '../../../shared/client/service-writes.ts';
 import { untilInterrupted } from '../../cli/rollout/wait.ts';
 import { resuming } from '../../../shared/client/deploy/apply/resume.ts';
@@ -51,8 +52,13 @@ export class StackRmCommand extends ClientCommand {
     await withCluster(flags.socket, (cluster) =>
       eachReference('stack', argv, async (stack) => {
         nameStack(stack);
+        const isPreview = await resuming(cluster, () => hasPreview(cluster, stack), {
+          isFirstCall: true,
+        });
+        if (isPreview && !flags.volumes)
+          this.#note(`without --volumes, preview ${stack} still counts toward its pattern's limit`);
         await (flags.volumes
-          ? this.#removeWithData(cluster, stack, flags)
+          ? this.#removeWithData(cluster, stack, { ...flags, isPreview })
           : this.#remove(cluster, stack));
         this.print(stack);
       }),
@@ -79,7 +85,7 @@ export class StackRmCommand extends ClientCommand {
   async #removeWithData(
     cluster: Cluster,
     stack: string,
-    flags: { readonly yes: boolean },
+    flags: { readonly yes: boolean; readonly isPreview: boolean },
   ): Promise<void> {
     const plan = await planDataRemoval(cluster, stack);
     for (const note of plan.notes) this.#note(note);
@@ -98,10 +104,12 @@ export class StackRmCommand extends ClientCommand {
     );
     for (const note of new Set(notes).difference(new Set(plan.notes))) this.#note(note);
     // A repeated command must succeed when a returning node has deleted the last copies.
-    if (!wasFound && plan.volumes.length + left.length === 0)
+    if (!wasFound && !flags.isPreview && plan.volumes.length + left.length === 0)
       this.#note(`stack ${stack} has no services or volumes to remove; check the name`);
+    // A call that names a preview would get its pattern's variables.
+    nameStack(undefined);
     const listed = () => ifOffered(cluster.variables.ListVariables({ stack }));
-    if ((await resuming(cluster, listed, {}))?.variables.length)
+    if (!flags.isPreview && (await resuming(cluster, listed, {}))?.variables.length)
       this.#note(
         `the stored variables of stack ${stack} stay, because a restore needs them. List them with "skein env ls --stack ${stack}", and delete them with "skein env rm"`,
       );
