@@ -7,7 +7,7 @@ import { startWithConsole } from '../../../../test/support/http-api.ts';
 import { Nodes, STEADY_LEADER } from '../../../../test/support/nodes.ts';
 import { containerOf } from '../../../shared/spec/edit.ts';
 import { findService } from '../../../shared/client/lookup.ts';
-import { connect, createConsoleLogin } from '../../api.ts';
+import { connect, createConsoleLogin, createToken } from '../../api.ts';
 import { FakeTerminal } from '../../cli/testing/control-socket.ts';
 import { Channel } from '../../cluster/rpc/client.ts';
 import { openProject } from '../testing/stack-project.ts';
@@ -54,7 +54,8 @@ test('previews', async (t) => {
         new FakeTerminal({ input }),
       );
   const admin = through(socket);
-  await admin('token:create', 'ci --role=deployer --stack=shop-pr-* --hosts=*.preview.test');
+  const hosts = ['*.preview.test'];
+  await createToken(cluster, { name: 'ci', role: 'deployer', stack: 'shop-pr-*', hosts });
   const opened = await channel
     .service('TokenSockets')
     .Open({ name: 'ci' })
