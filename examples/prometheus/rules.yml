@@ -17,7 +17,7 @@ groups:
           summary: Manager {{ $labels.instance }} knows no leader. Run "skein cluster status".
 
       - alert: SkeinTargetDown
-        expr: up{skein_target=~"manager|node|task"} == 0 and on (job) up{skein_target="cluster"} == 1
+        expr: up{skein_target=~"manager|node|task"} == 0 and on (job) up{skein_target="cluster"} == 1 unless on (stack) skein_preview_info
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -31,7 +31,7 @@ groups:
           summary: Node {{ $labels.node }} is down.
 
       - alert: SkeinServiceDegraded
-        expr: skein_service_tasks{state="running"} < ignoring (state) skein_service_desired_tasks
+        expr: skein_service_tasks{state="running"} < ignoring (state) skein_service_desired_tasks unless on (stack) skein_preview_info
         for: 5m
         labels: { severity: critical }
         annotations:
@@ -52,7 +52,7 @@ groups:
           summary: Volume {{ $labels.name }} has had the problem {{ $labels.code }} for an hour. Run "skein problems".
 
       - alert: SkeinTaskNearMemoryLimit
-        expr: skein_task_memory_used_bytes / skein_task_memory_limit_bytes > 0.9
+        expr: skein_task_memory_used_bytes / skein_task_memory_limit_bytes > 0.9 unless on (stack) skein_preview_info
         for: 10m
         labels: { severity: warning }
         annotations:

@@ -30,11 +30,23 @@ type Options = {
 const isEmpty = ({ problems, outages }: ProblemList): boolean =>
   problems.length + outages.length === 0;
 
+const previewsOf = (list: ProblemList): ProblemList => ({
+  ...list,
+  problems: list.previewProblems,
+  outages: list.previewOutages,
+});
+
+/** Added to the JSON of a problem that is listed apart. */
+const OF_PREVIEW = { preview: true } as const;
+
+const allWellText = (list: ProblemList): string =>
+  isEmpty(previewsOf(list)) ? 'No problems found' : 'No problems found, except in previews';
+
 export class ProblemsCommand extends ClientCommand {
   static override summary = 'List everything that is not as it should be';
   static override description =
     'Begins with each address that is down: since when, why, and what happens next. Then shows each problem of services, nodes and the cluster with its reason. Problems with one cause form one entry, with a command that ' +
-    'helps. Refused disks and nodes that are down come first, and failed releases last. Exits with code 1 if there is any, or if the manager has no leader.';
+    'helps. Refused disks and nodes that are down come first, and failed releases last. Exits with code 1 if there is any, or if the manager has no leader. The problems of previews are listed apart, and count only with --stack.';
 
   static override examples = [
     '<%= config.bin %> <%= command.id %>',
@@ -73,11 +85,17 @@ export class ProblemsCommand extends ClientCommand {
     const { problems, stale } = list;
     // A mistyped name must not look like a healthy stack.
     if (stack && isEmpty(list) && !stale) await stackServices(cluster.control, stack);
-    if (isJson) for (const each of problems) this.print(JSON.stringify(problemJson(each)));
-    else if (!isEmpty(list)) {
-      const { columns } = this.terminal;
-      this.print(problemsText(list, { nowMs: cluster.clock.nowMs(), columns, isAll }));
-    } else if (!stale) this.print('No problems found');
+    const previews = previewsOf(list);
+    if (isJson) {
+      for (const each of problems) this.print(JSON.stringify(problemJson(each)));
+      for (const each of previews.problems)
+        this.print(JSON.stringify({ ...problemJson(each), ...OF_PREVIEW }));
+    } else {
+      const layout = { nowMs: cluster.clock.nowMs(), columns: this.terminal.columns, isAll };
+      if (!isEmpty(list)) this.print(problemsText(list, layout));
+      else if (!stale) this.print(allWellText(list));
+      if (!isEmpty(previews)) this.print(`\nPreviews:\n${problemsText(previews, layout)}`);
+    }
     for (const warning of warningsOf(list)) this.#warn(warning);
     if (!isEmpty(list) || stale) process.exitCode = ExitCode.FAILED;
   }
@@ -91,7 +109,13 @@ export class ProblemsCommand extends ClientCommand {
     try {
       let before: ProblemList | undefined;
       for await (const list of watchProblems(cluster, watch)) {
-        await this.#printChanges(before, list, { ...options, nowMs: cluster.clock.nowMs() });
+        const now = { ...options, nowMs: cluster.clock.nowMs() };
+        await this.#printChanges(before, list, now);
+        if (before === undefined && isEmpty(list) && !list.stale && !options.isJson)
+          this.print(allWellText(list));
+        await this.#printChanges(before && previewsOf(before), previewsOf(list), now, true);
+        const known = new Set(before && warningsOf(before));
+        for (const warning of warningsOf(list)) if (!known.has(warning)) this.#warn(warning);
         before = list;
       }
     } finally {
@@ -104,20 +128,22 @@ export class ProblemsCommand extends ClientCommand {
     before: ProblemList | undefined,
     list: ProblemList,
     { isJson, nowMs }: Options & { readonly nowMs: number },
+    arePreviews = false,
   ): Promise<void> {
+    const mark = arePreviews ? '  (preview)' : '';
     const old = new Set(before?.outages.map(({ key }) => key));
     for (const outage of isJson ? [] : list.outages.filter(({ key }) => !old.has(key)))
-      this.print(outageLines(outage, { nowMs, columns: undefined }).join('\n'));
+      this.print(outageLines(outage, { nowMs, columns: undefined }).join('\n') + mark);
     const shown = (problems: readonly Problem[] = []) =>
       isJson ? problems : problemLines(problems);
     for (const each of problemChanges(shown(before?.problems), shown(list.problems))) {
-      const json = { change: each.change, ...problemJson(each.problem) };
-      const line = isJson ? JSON.stringify(json) : changeLine(each, nowMs);
+      const json = {
+        change: each.change,
+        ...problemJson(each.problem),
+        ...(arePreviews && OF_PREVIEW),
+      };
+      const line = isJson ? JSON.stringify(json) : changeLine(each, nowMs) + mark;
       await this.terminal.pour('out', Buffer.from(`${line}\n`));
     }
-    const isWell = isEmpty(list) && !list.stale;
-    if (before === undefined && isWell && !isJson) this.print('No problems found');
-    const known = new Set(before && warningsOf(before));
-    for (const warning of warningsOf(list)) if (!known.has(warning)) this.#warn(warning);
   }
 }

@@ -18,8 +18,9 @@ export const inPreview = (stack: string, options: CallOptions = {}): CallOptions
 export const listPreviews = async (
   { previews }: Pick<Cluster, 'previews'>,
   pattern = '',
+  call?: CallOptions,
 ): Promise<readonly Preview[]> =>
-  (await unless(Code.UNIMPLEMENTED, previews.ListPreviews({ pattern })))?.previews ?? [];
+  (await unless(Code.UNIMPLEMENTED, previews.ListPreviews({ pattern }, call)))?.previews ?? [];
 
 /** Whether the cluster has recorded the stack as a preview, as far as the caller may know. */
 export async function hasPreview({ previews }: Cluster, stack: string): Promise<boolean> {

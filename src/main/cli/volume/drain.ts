@@ -17,6 +17,7 @@ import { allVolumes } from '../../../shared/client/data-notes.ts';
 import { Replacements } from '../rollout/replacements.ts';
 import { confirm } from '../confirm.ts';
 import { requireRole } from '../require-role.ts';
+import { readOrdinary } from '../without-previews.ts';
 
 export type DrainOptions = WaitFlags & {
   readonly nodeId: string;
@@ -93,6 +94,7 @@ export async function drain(
     );
   const listed = await allVolumes(cluster);
   const { tasks } = await cluster.control.ListTasks({ filters: { nodeIds: [nodeId] } });
+  const isOrdinary = await readOrdinary(cluster);
   const drained = await unless(Code.UNIMPLEMENTED, cluster.volumes.Drain({ nodeId, leaveVolumes }));
   // A Docker Engine as leader moves no volumes.
   if (drained === undefined) await drainNode(cluster, nodeId);
@@ -100,11 +102,13 @@ export async function drain(
   const own = listed.filter((volume) => isLeaving(volume, nodeId));
   const ids = drained === undefined || leaveVolumes ? [] : own.map(({ id }) => id);
   const watch = new VolumeWatch(cluster, terminal, options);
-  const volumes =
+  const settled =
     ids.length === 0 ? [] : await watch.volumes(ids, (volume) => isPending(volume, nodeId));
+  const volumes = settled.filter(isOrdinary.volume);
+  const replacements = new Replacements(tasks.filter(isOrdinary.task));
   await watch.until(() => isEmpty(cluster, nodeId, name));
   if (!force) await watch.services(volumes.filter((volume) => !hasStayed(volume, nodeId)));
-  if (!force) terminal.err(await awaitReplacements(cluster, watch, new Replacements(tasks)));
+  if (!force) terminal.err(await awaitReplacements(cluster, watch, replacements));
   const failures = volumes
     .filter((volume) => hasStayed(volume, nodeId))
     .map((volume) => new CommandError(withAllTitles(failureOf(volume), listed)));

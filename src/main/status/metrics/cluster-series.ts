@@ -22,6 +22,7 @@ import type { Samples } from './families.ts';
 import { inTurns } from './in-turns.ts';
 import { nodeNames } from './node-names.ts';
 import { certificateStatuses } from '../../network/https/status.ts';
+import { PREVIEWS } from '../../workloads/previews/stored.ts';
 
 /** An empty `stack` selects all services. */
 export const servicesOf = (view: View, stack: string): Service[] =>
@@ -61,6 +62,12 @@ export const addServices = (
     (view) => servicesOf(view, stack),
     (service, view) => addService(samples, service, view),
   );
+
+/** Lets an alerting rule leave previews out. */
+export function addPreviews(samples: Samples, view: View, stack: string): void {
+  for (const { value } of stack === '' ? PREVIEWS.all(view) : PREVIEWS.find(view, stack))
+    samples.add('skein_preview_info', 1, value.stack, value.pattern);
+}
 
 export function addConditions(samples: Samples, conditions: readonly ServiceCondition[]): void {
   for (const { name, stack, state, endpoints } of conditions) {

@@ -10,6 +10,7 @@ import { capturedVolumes } from '../problems/data/captured-volumes.ts';
 import {
   addConditions,
   addNodes,
+  addPreviews,
   addProblems,
   addRouteCertificates,
   addServices,
@@ -24,6 +25,7 @@ import type { MetricsSources } from './sources.ts';
 import { reportedPools } from '../problems/data/pools.ts';
 import { addPools } from './pool-series.ts';
 import { addVolumes } from './volume-series.ts';
+import { listOfStack } from '../../../shared/model/monitoring/problem-entries.ts';
 
 /** Both are well below Prometheus' default timeout of 10 s. */
 const PROBLEMS_WAIT_MS = 4000;
@@ -118,6 +120,7 @@ export class Collector implements Disposable {
     const { store, group } = this.#sources;
     samples.add('skein_cluster_state_current', group().report().leader !== 0n);
     await addServices(samples, store, stack);
+    store.view((view) => addPreviews(samples, view, stack));
     if (stack === '') await addNodes(samples, store);
     if (stack === '') store.view((view) => addRouteCertificates(samples, view));
     const hasLeader = group().report().leader !== 0n;
@@ -131,8 +134,7 @@ export class Collector implements Disposable {
     store.view((view) => addPools(samples, view, pools ?? []));
     addConditions(samples, judged?.conditions ?? []);
     if (list === undefined) return;
-    const { problems } = list;
-    addProblems(samples, stack === '' ? problems : problems.filter((each) => each.stack === stack));
+    addProblems(samples, (stack === '' ? list : listOfStack(list, stack)).problems);
   }
 
   /** Undefined if they are not known in time. The other series are then still sent. */

@@ -31,6 +31,7 @@ export const FAMILIES = {
     'state',
   ],
   skein_job_completed_tasks: ["Tasks of a job's current run that have completed.", ...SERVICE],
+  skein_preview_info: ['Always 1. The stack is a preview.', 'stack', 'pattern'],
   skein_problems: ['Number of problems by code.', 'code'],
   skein_problem_start_timestamp_seconds: [
     'When a current problem began.',

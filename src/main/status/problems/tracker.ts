@@ -68,6 +68,8 @@ import { Readiness } from './outages/readiness.ts';
 import type { ProblemSource, SourceReport } from './source.ts';
 import { TrackedSource } from './tracked-source.ts';
 import { hasOnlyTasks } from '../../cluster/store/interest.ts';
+import { type Listed, PreviewSorter } from './previews.ts';
+import { listOfStack } from '../../../shared/model/monitoring/problem-entries.ts';
 
 const TICK_MS = 500;
 
@@ -88,6 +90,9 @@ function distinct(problems: readonly Problem[]): Problem[] {
   return [...byKey.values()];
 }
 
+const isEmpty = (listed: Listed): boolean =>
+  Object.values(listed).every(({ length }) => length === 0);
+
 export class ProblemTracker implements ProblemFeed, Disposable {
   readonly #context: ProblemsContext;
   readonly #quorum: QuorumSource;
@@ -97,9 +102,10 @@ export class ProblemTracker implements ProblemFeed, Disposable {
   /** It depends on the other sources, so a list reads it after them. */
   readonly #trackedOutages: TrackedSource;
   readonly #subscribers = new Set<Subscriber>();
+  readonly #previews = new PreviewSorter();
   readonly #cleanup = new DisposableStack();
   /** Of all stacks, in order; undefined after a change. */
-  #all: Pick<ProblemList, 'problems' | 'outages'> | undefined;
+  #all: Listed | undefined;
   #hasNews = false;
 
   constructor(context: ProblemsContext, given: readonly ProblemSource[]) {
@@ -122,7 +128,7 @@ export class ProblemTracker implements ProblemFeed, Disposable {
     this.#cleanup.defer(
       context.store.watch(({ changes }) => {
         // Causes also depend on which tasks serve.
-        if (this.#all?.problems.length !== 0 || this.#all.outages.length > 0) this.#invalidate();
+        if (this.#all === undefined || !isEmpty(this.#all)) this.#invalidate();
         const isOnlyTasks = hasOnlyTasks(changes);
         for (const source of sources) {
           if (!isOnlyTasks || source.ignoresTasks !== true) source.onChanges?.(changes);
@@ -219,22 +225,22 @@ export class ProblemTracker implements ProblemFeed, Disposable {
   }
 
   #current(stack: string): ProblemList {
-    const { problems, outages } = (this.#all ??= this.#context.store.view((view) => {
+    const listed = (this.#all ??= this.#context.store.view((view) => {
       const all = [this.#trackedQuorum, ...this.#sources].flatMap((each) => each.problems);
       const explained = new Set(this.#faults().map(({ objectId }) => objectId));
       const sorted = distinct(all)
         .filter(({ code, objectId }) => code !== 'not-ready' || !explained.has(objectId))
         .toSorted((a, b) => outagesFirst(a, b) || oldestFirst(a, b));
-      return { problems: withCauses(view, sorted), outages: this.#outages.of(view, sorted) };
+      const outages = this.#outages.of(view, sorted);
+      return this.#previews.sort(view, { problems: withCauses(view, sorted), outages });
     }));
-    const isOfStack = (each: { readonly stack: string }): boolean => each.stack === stack;
-    return {
-      problems: stack === '' ? problems : problems.filter(isOfStack),
-      outages: stack === '' ? outages : outages.filter(isOfStack),
+    const list = {
+      ...listed,
       stale: this.#trackedQuorum.problems.length > 0,
       warnings: [...this.#sourcesFor(stack), this.#trackedOutages].flatMap(
         ({ warnings }) => warnings,
       ),
     };
+    return stack === '' ? list : listOfStack(list, stack);
   }
 }

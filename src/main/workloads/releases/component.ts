@@ -3,6 +3,7 @@ import { previewOfCall } from '../../../shared/rpc/preview-header.ts';
 import { authorOf } from '../../cluster/rpc/author.ts';
 import { type Handlers, implement, type Implementation } from '../../cluster/rpc/service.ts';
 import type { ReleasesContext } from './context.ts';
+import { previewOfCall } from '../../../shared/rpc/preview-header.ts';
 
 const releases = () => import('./service.ts');
 const room = () => import('./room.ts');
@@ -19,7 +20,8 @@ export function releasesService(
     ListReleases: async ({ stack }) => (await releases()).list(context, stack),
     GetRelease: async (request) => (await releases()).get(context, request),
     ListBuildArguments: async (request) => (await releases()).listBuildArguments(context, request),
-    GetRoom: async (request) => (await room()).getRoom(context, request),
+    GetRoom: async (request, _caller, call) =>
+      (await room()).getRoom(context, request, previewOfCall(call) === request.stack),
     MakeRoom: async (request) => (await room()).makeRoom(context, request),
     LockStack: async (request, caller, call) =>
       (await locks()).lock(

@@ -13,6 +13,7 @@ import type { ReleasesContext } from './context.ts';
 import { historyOf } from './history.ts';
 import { liveLock } from './locks.ts';
 import { checkOf, releasesOf } from './stored.ts';
+import { isOfPreview, isPreview } from '../previews/stored.ts';
 
 const bytesOf = (secrets: readonly Secret[]): number =>
   secrets.reduce((sum, { spec }) => sum + spec.data.length, 0);
@@ -50,9 +51,12 @@ function removableOf(view: View, secrets: readonly Secret[], history: readonly R
 }
 
 /** What must be removed for the request. The stack with the most removable bytes gives way first. */
-function select(view: View, request: RoomRequest, nowMs: number) {
-  const budgetBytes = sentBudgetBytes(view);
-  const sent = [...view.secrets.all()].filter(({ spec }) => isSent(spec));
+function select(view: View, request: RoomRequest, nowMs: number, isNewPreview = false) {
+  const ofPreviews = isNewPreview || isPreview(view, request.stack);
+  const budgetBytes = sentBudgetBytes(view, ofPreviews);
+  const sent = [...view.secrets.all()].filter(
+    (secret) => isSent(secret.spec) && isOfPreview(view, secret) === ofPreviews,
+  );
   let excess = bytesOf(sent) + request.addedBytes - budgetBytes;
   if (excess <= 0) return { room: Room.create({ budgetBytes }), removed: [] };
   const specs = [...view.services.all()].flatMap(({ spec, previousSpec }) => [spec, previousSpec]);
@@ -87,13 +91,17 @@ function select(view: View, request: RoomRequest, nowMs: number) {
     return { room: Room.create({ budgetBytes, expiring }), removed };
   const refusal =
     `cannot store ${sizeText(request.addedBytes)} of new sent files: the smallest manager's memory limits the sent files ` +
-    `of all stacks to ${sizeText(budgetBytes)}, and the running releases and their rollback targets leave too little of that; ` +
-    'build the files into the image, or give the managers more memory';
+    `of all ${ofPreviews ? 'previews' : 'stacks'} to ${sizeText(budgetBytes)}, and the running releases and their rollback targets leave too little of that; ` +
+    `build the files into the image, or ${ofPreviews ? 'remove a preview' : 'give the managers more memory'}`;
   return { room: Room.create({ budgetBytes, refusal }), removed: [] };
 }
 
-export const getRoom = ({ store, env }: ReleasesContext, request: RoomRequest): Room =>
-  store.view((view) => select(view, request, env.nowMs()).room);
+/** @param isNewPreview the stack counts as a preview without a record, as in the dry run of its first deploy */
+export const getRoom = (
+  { store, env }: ReleasesContext,
+  request: RoomRequest,
+  isNewPreview = false,
+): Room => store.view((view) => select(view, request, env.nowMs(), isNewPreview).room);
 
 /** A removal's raft entry contains the secret. */
 const REMOVED_BYTES_MAX = 512 * 1024;

@@ -2,6 +2,7 @@
 import { deepEqual } from '../../../shared/kit/deep-equal.ts';
 import {
   inherits,
+  policySubject,
   stackPolicyName,
   withInherited,
 } from '../../../shared/model/data/stack-policy.ts';
@@ -15,6 +16,7 @@ import type {
 import type { Transaction } from '../../cluster/store/transaction.ts';
 import type { View } from '../../cluster/store/view.ts';
 import {
+  isVolumeOfPreview,
   ownSettingsOf,
   stackOfVolume,
   stackPolicyOf,
@@ -23,6 +25,8 @@ import {
   volumePolicies,
   volumeRecords,
 } from './stored.ts';
+import { PREVIEWS } from '../previews/stored.ts';
+import { failedPrecondition } from '../../../shared/rpc/refusals.ts';
 
 export function planStackPolicy(
   view: View,
@@ -32,6 +36,18 @@ export function planStackPolicy(
   const previous = stored?.settings ?? VolumeSettings.create();
   const next = settings ?? VolumeSettings.create();
   return { previous, next, changed: !deepEqual([previous, stored?.coverage], [next, coverage]) };
+}
+
+export const PREVIEWS_ARE_EXPENDABLE = 'a preview has no backups or standby copies';
+
+/** The settings would have no effect (PRV20). */
+export function refuseForPreview(view: View, { name, settings }: SetVolumeSettingsRequest): void {
+  if ((settings?.backup ?? settings?.copies) === undefined) return;
+  const isOfPreview =
+    PREVIEWS.all(view).some(({ value }) => stackPolicyName(value.stack) === name) ||
+    isVolumeOfPreview(view, volumeNamed(view, name));
+  if (isOfPreview)
+    throw failedPrecondition(`cannot update ${policySubject(name)}: ${PREVIEWS_ARE_EXPENDABLE}`);
 }
 
 export function dropPolicy(tx: Transaction, name: string): void {

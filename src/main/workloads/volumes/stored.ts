@@ -23,6 +23,7 @@ import { ANONYMOUS } from '../../../shared/model/data/node-data.ts';
 import { volumeNameOf } from '../../../shared/model/data/volume-names.ts';
 import { isSticky, localVolumesOf } from '../../../shared/model/data/volumes.ts';
 import { anonymousRecordsOf, mountOfEntry } from './node-data/anonymous-records.ts';
+import { isPreview } from '../previews/stored.ts';
 
 export const volumeRecords = new RecordKind('volume', VolumeRecord, ({ name }) => name);
 
@@ -53,6 +54,9 @@ export function stackOfVolume(view: View, { stack, users = [] }: Volume): string
   return services.map(stackOf).find(Boolean) ?? '';
 }
 
+export const isVolumeOfPreview = (view: View, volume: Volume): boolean =>
+  isPreview(view, stackOfVolume(view, volume));
+
 /** The policy of the volume's stack, unless the user has declared the volume a cache with mode `loose`. */
 export function stackPolicyOf(view: View, volume: Volume): Stored<VolumePolicy> | undefined {
   const stack = stackOfVolume(view, volume);
@@ -72,9 +76,11 @@ export function stackCopiedVolumesOf(view: View, service: Service): readonly str
 export const ownSettingsOf = (view: View, { name, source }: Volume): VolumeSettings | undefined =>
   policiesOf(view, name, source).find(({ settings }) => settings !== undefined)?.settings;
 
-/** The settings that a user has made for the volume or for its stack. */
+/** The settings that a user has made for the volume or for its stack. None apply in a preview (PRV20). */
 export const declaredSettingsOf = (view: View, volume: Volume): VolumeSettings | undefined =>
-  withInherited(stackPolicyOf(view, volume)?.value, volume, ownSettingsOf(view, volume));
+  isVolumeOfPreview(view, volume)
+    ? undefined
+    : withInherited(stackPolicyOf(view, volume)?.value, volume, ownSettingsOf(view, volume));
 
 /** The records of the named volumes that are mounted together with this anonymous one. */
 function namedVolumesBeside(view: View, { name, users = [] }: Volume): readonly VolumeRecord[] {

@@ -2994,6 +2994,8 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['stale', 'stale', 2, 'bool', 'optional'],
     ['warnings', 'warnings', 3, 'string', 'repeated'],
     ['outages', 'outages', 4, 'skein.v1.SiteOutage', 'repeated'],
+    ['preview_problems', 'previewProblems', 5, 'skein.v1.Problem', 'repeated'],
+    ['preview_outages', 'previewOutages', 6, 'skein.v1.SiteOutage', 'repeated'],
   ],
   'skein.v1.SiteOutage': [
     ['key', 'key', 1, 'string', 'optional'],

@@ -263,9 +263,11 @@ export type ProblemList = {
   readonly stale: boolean;
   readonly warnings: readonly string[];
   readonly outages: readonly SiteOutage[];
+  readonly previewProblems: readonly Problem[];
+  readonly previewOutages: readonly SiteOutage[];
 };
 
-const KNOWN_ProblemList: ReadonlySet<number> = new Set([1, 2, 3, 4]);
+const KNOWN_ProblemList: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6]);
 export const ProblemList: Codec<ProblemList> = {
   name: 'skein.v1.ProblemList',
   create(init: Init<ProblemList> = {}): ProblemList {
@@ -274,12 +276,26 @@ export const ProblemList: Codec<ProblemList> = {
       stale: init.stale ?? false,
       warnings: [...(init.warnings ?? [])],
       outages: (init.outages ?? []).map((v) => SiteOutage.create(v)),
+      previewProblems: (init.previewProblems ?? []).map((v) => Problem.create(v)),
+      previewOutages: (init.previewOutages ?? []).map((v) => SiteOutage.create(v)),
     };
   },
   encode: (message) => encodeWith(ProblemList.write, message),
   decode: (bytes) => decodeWith('skein.v1.ProblemList', ProblemList.read, bytes),
   write(w: Writer, m: ProblemList): void {
     let mark = 0;
+    for (let i = m.previewOutages.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      SiteOutage.write(w, m.previewOutages[i]!);
+      w.close(mark);
+      w.varint(50);
+    }
+    for (let i = m.previewProblems.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      Problem.write(w, m.previewProblems[i]!);
+      w.close(mark);
+      w.varint(42);
+    }
     for (let i = m.outages.length - 1; i >= 0; i -= 1) {
       mark = w.length;
       SiteOutage.write(w, m.outages[i]!);
@@ -307,6 +323,8 @@ export const ProblemList: Codec<ProblemList> = {
     let _stale: boolean = false;
     const _warnings: string[] = [];
     const _outages: SiteOutage[] = [];
+    const _previewProblems: Problem[] = [];
+    const _previewOutages: SiteOutage[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -324,6 +342,14 @@ export const ProblemList: Codec<ProblemList> = {
           _outages.push(SiteOutage.read(r, (inner = r.nested(end))));
           r.leave(inner);
           break;
+        case 42:
+          _previewProblems.push(Problem.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
+        case 50:
+          _previewOutages.push(SiteOutage.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
         default:
           r.skip(tag, KNOWN_ProblemList);
       }
@@ -333,6 +359,8 @@ export const ProblemList: Codec<ProblemList> = {
       stale: _stale,
       warnings: _warnings,
       outages: _outages,
+      previewProblems: _previewProblems,
+      previewOutages: _previewOutages,
     };
   },
 };

@@ -25,6 +25,7 @@ import type { ViewContext, ViewSource } from './shared-view.ts';
 import { SideData } from './side-data.ts';
 import { type Traffic, trafficOf, trafficSeries } from './traffic-series.ts';
 import { isStopped } from '../../../shared/model/stopped.ts';
+import { allProblems } from '../../../shared/model/monitoring/problem-entries.ts';
 
 const EVENTS = { rows: 50, spanMs: 7 * 86_400_000 } as const;
 const SPAN_MS = { hour: 3_600_000, day: 86_400_000 } as const;
@@ -179,7 +180,8 @@ export function serviceView(context: ViewContext, query: Query): ViewSource<Serv
       return () => {
         const used = new Map(usage.value?.tasks.map((each) => [each.taskId, each.used]));
         const sum = usage.value?.services.find((each) => each.serviceId === id)?.used;
-        const own = problems.last?.problems.filter(({ objectId }) => objectId === id) ?? [];
+        const all = problems.last ? allProblems(problems.last) : [];
+        const own = all.filter(({ objectId }) => objectId === id);
         const missing = [
           ...series.notes,
           ...traffic.notes,

@@ -6,6 +6,7 @@ import { pageOf } from '../../../shared/console/paging.ts';
 import type { ServicesView } from '../../../shared/console/views.ts';
 import {
   expendableLast,
+  listOfStack,
   problemEntries,
 } from '../../../shared/model/monitoring/problem-entries.ts';
 import { CLUSTER_LABEL, DOCKER_LABEL, ofStack } from '../../../shared/stack/labels.ts';
@@ -80,11 +81,11 @@ export function servicesView(
       }
       return () => {
         const used = new Map(usage.value?.services.map((each) => [each.serviceId, each.used]));
-        const isOwn = (each: { readonly stack: string }): boolean => !stack || each.stack === stack;
-        const own = problems.last ? expendableLast(problems.last).filter(isOwn) : [];
+        const list = problems.last && stack ? listOfStack(problems.last, stack) : problems.last;
+        const own = list ? expendableLast(list) : [];
         const { releases, notes } = application;
         return {
-          outages: outageRows(problems.last?.outages.filter(isOwn) ?? []),
+          outages: outageRows(list?.outages ?? []),
           problems: problemRows(own, downIds, releases),
           problemCount: problems.value === undefined ? null : problemEntries(own).length,
           services: rows.map((row) => {

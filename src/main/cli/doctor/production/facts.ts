@@ -19,6 +19,7 @@ import {
 } from '../../../../shared/wire/gen/types.ts';
 import { machineOf } from '../../../workloads/volumes/machines.ts';
 import { readRepeating } from './swarm-defaults.ts';
+import { readOrdinary } from '../../without-previews.ts';
 
 /** The IDs of the nodes that meet a scheduled job's constraints. It has no task between its runs. */
 const nodesOfJob = (nodes: readonly Node[], { spec }: Service): readonly string[] =>
@@ -62,6 +63,7 @@ export async function readFacts(cluster: Cluster) {
     records,
     conditions,
     listed,
+    isOrdinary,
   ] = await Promise.all([
     control.ListClusters({}),
     control.ListNodes({}),
@@ -78,13 +80,14 @@ export async function readFacts(cluster: Cluster) {
     cluster.dns.ListHosts({}),
     serviceConditions(cluster),
     unless(Code.UNIMPLEMENTED, cluster.problems.ListProblems({})),
+    readOrdinary(cluster),
   ]);
   const repeating = await readRepeating(control, services);
   const hosts = new Hosts(nodes);
   const nodesById = new Map(nodes.map((node) => [node.id, node]));
-  const running = tasks.filter(
-    (task) => nodesById.has(task.nodeId) && isServing(task, nodesById.get(task.nodeId)),
-  );
+  const running = tasks
+    .filter(isOrdinary.task)
+    .filter((task) => nodesById.has(task.nodeId) && isServing(task, nodesById.get(task.nodeId)));
   const byService = Map.groupBy(running, ({ serviceId }) => serviceId);
   const losses = await readLosses(cluster, hosts, [
     ...byService.values().map((own) => own.map(({ nodeId }) => nodeId)),
@@ -95,7 +98,7 @@ export async function readFacts(cluster: Cluster) {
     spec: clusters[0]?.spec,
     hosts,
     networks,
-    services: services.filter(({ spec }) => !isRun(spec.annotations)),
+    services: services.filter((each) => isOrdinary.service(each) && !isRun(each.spec.annotations)),
     runningOf: ({ id }: Service): readonly Task[] => byService.get(id) ?? [],
     /** By host, what the loss of a service's only host does. Undefined under a leader of version 0.7. */
     losses,
@@ -103,7 +106,7 @@ export async function readFacts(cluster: Cluster) {
     conditionOf: ({ id }: Service) => conditions?.get(id),
     /** The IDs of services that Swarm's defaults have restarted after exit code 0. */
     repeating,
-    volumes,
+    volumes: volumes.filter(isOrdinary.volume),
     abilities,
     stackPolicies,
     serviceData: data.services,

@@ -8,6 +8,7 @@ import { TaskState } from '../../../../shared/wire/gen/types.ts';
 import type { NamedVolume } from '../../../../shared/wire/gen/volumes.ts';
 import { CommandError } from '../../command-error.ts';
 import { CALL, type Health, readHealth } from '../readiness.ts';
+import { readOrdinary } from '../../without-previews.ts';
 
 export type State = Health & {
   readonly services: readonly Service[];
@@ -20,13 +21,14 @@ export type State = Health & {
 
 export async function readState(cluster: Cluster): Promise<State> {
   const { control, problems, volumes, dns } = cluster;
-  const [health, { services }, { tasks }, judged, listed, managed] = await Promise.all([
+  const [health, { services }, { tasks }, judged, listed, managed, isOrdinary] = await Promise.all([
     readHealth(cluster),
     control.ListServices({}, CALL),
     control.ListTasks({}, CALL),
     unless(Code.UNIMPLEMENTED, problems.ListServiceConditions({}, CALL)),
     unless(Code.UNIMPLEMENTED, volumes.ListNamedVolumes({}, CALL)),
     unless(Code.UNIMPLEMENTED, dns.ListHosts({}, CALL)),
+    readOrdinary(cluster, CALL),
   ]);
   if (judged === undefined || listed === undefined || managed === undefined) {
     throw new CommandError(
@@ -36,10 +38,10 @@ export async function readState(cluster: Cluster): Promise<State> {
   const { conditions } = judged;
   return {
     ...health,
-    services,
-    tasks,
+    services: services.filter(isOrdinary.service),
+    tasks: tasks.filter(isOrdinary.task),
     conditions,
-    volumes: listed.volumes,
+    volumes: listed.volumes.filter(isOrdinary.volume),
     dnsHosts: managed.hosts,
   };
 }

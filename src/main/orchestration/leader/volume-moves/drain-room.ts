@@ -11,7 +11,7 @@ import type { View } from '../../../cluster/store/view.ts';
 import { nodesOfMachine } from '../../../workloads/volumes/machines.ts';
 import { whyImmovable } from '../../../workloads/volumes/moves/begin.ts';
 import { groupOf, slotsMovingWith, type Volume } from '../../../workloads/volumes/moves/groups.ts';
-import { volumeRecords } from '../../../workloads/volumes/stored.ts';
+import { isVolumeOfPreview, volumeRecords } from '../../../workloads/volumes/stored.ts';
 import { bytesToSend, routeOf, volumesOn } from './choose.ts';
 import type { Context } from './context.ts';
 import { canPack, type Option } from './core/packing.ts';
@@ -22,12 +22,12 @@ const { MOVE } = VolumeOperationKind;
 
 type Group = readonly Volume[];
 
-/** The groups for which the drain would look for a target. */
+/** The groups for which the drain would look for a target. A preview that finds no room may stay behind. */
 function leavingGroups(view: View, nodeId: string): readonly Group[] {
   const groups: Group[] = [];
   const seen = new Set<string>();
   for (const volume of volumesOn(view, volumeRecords.all(view), nodeId)) {
-    if (seen.has(volume.id)) continue;
+    if (seen.has(volume.id) || isVolumeOfPreview(view, volume.value)) continue;
     const group = volumesOn(view, groupOf(view, volume), nodeId);
     for (const { id } of group) seen.add(id);
     const isIdle = group.every(({ value }) => value.operation === undefined);

@@ -9,7 +9,7 @@ import type {
 import { VolumeBackupSettings } from '../../../../shared/wire/gen/volume_records.ts';
 import type { View } from '../../../cluster/store/view.ts';
 import { awaitsAfterRestore } from '../backup-state.ts';
-import { settingsOf, volumeRecords, stackOfVolume } from '../stored.ts';
+import { isVolumeOfPreview, settingsOf, stackOfVolume, volumeRecords } from '../stored.ts';
 import { writableTarget } from './hold.ts';
 import { applicationOf } from './members.ts';
 import { makePoint } from './point.ts';
@@ -17,6 +17,7 @@ import { allTargets } from './stored.ts';
 import type { ClusterState } from './cluster-state.ts';
 import type { Term } from './term.ts';
 import { type Group, type Member, unfinishedRestoreText } from './volume-backup.ts';
+import { PREVIEWS_ARE_EXPENDABLE } from '../stack-policies.ts';
 
 function onlyTarget(view: View, volume: string): string {
   const [first, second] = allTargets(view);
@@ -31,6 +32,8 @@ function onlyTarget(view: View, volume: string): string {
 function memberOf(view: View, id: string, target: string): Member {
   const record = volumeRecords.get(view, id)?.value;
   if (record === undefined) throw new RpcError(Code.NOT_FOUND, 'volume not found');
+  if (isVolumeOfPreview(view, record))
+    throw failedPrecondition(`cannot back up volume ${record.name}: ${PREVIEWS_ARE_EXPENDABLE}`);
   const settings = settingsOf(view, record)?.backup ?? VolumeBackupSettings.create();
   const to = target || settings.to || onlyTarget(view, record.name);
   writableTarget(view, to);
