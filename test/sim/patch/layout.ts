@@ -41,6 +41,7 @@ export type StackLayout = {
   readonly volumes?: Readonly<Record<string, VolumeLayout>>;
   /** The stack has a `copies` block. */
   readonly hasCopies?: boolean;
+  readonly isPreview?: boolean;
   /** The only active server during its deploy. */
   readonly home?: string;
   /** The only other one until its standbys are chosen. */

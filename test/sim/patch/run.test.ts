@@ -9,6 +9,8 @@ import { CURRENT, database, DUE, type Layout } from './layout.ts';
 import type { Caller } from './machine.ts';
 import { Site } from './site.ts';
 import { Attempt, type Trouble } from './trouble.ts';
+import { drain } from '../../../src/main/cli/volume/drain.ts';
+import { FakeTerminal } from '../../../src/main/cli/testing/control-socket.ts';
 
 const { DRAIN } = NodeSpecAvailability;
 const { FAILED, TIMEOUT } = ExitCode;
@@ -181,3 +183,49 @@ for (const interruption of ['killed', 'lost'] as const) {
     },
   );
 }
+
+/** None of its services starts a second time, and most have no other server. */
+async function withBrokenPreview(): Promise<Site> {
+  const services = {
+    web: {},
+    db: { volumes: ['data'] },
+    cache: { volumes: ['pinned'] },
+    files: { path: { servers: ['n2'], isWritten: true } },
+    seed: { life: 'not restarted' },
+  } as const;
+  const volumes = { data: {}, pinned: { isPinned: true } };
+  const stacks = {
+    c: { services: { web: {} }, home: 'n2' },
+    pr: { services, volumes, home: 'n2', isPreview: true },
+  };
+  const site = await new Site({ servers: [CURRENT, DUE, CURRENT], stacks }).open();
+  site.crashes = (service) => service.startsWith('pr_');
+  return site;
+}
+
+test('[PRV22] a broken preview holds up no patch, and is in neither its plan nor its report', async () => {
+  using site = await withBrokenPreview();
+  const named: string[] = [];
+  const lines = await patch(site, {
+    onPlan: ({ steps }) =>
+      void named.push(
+        ...steps.flatMap((each) => [...each.waiting, ...each.moving, ...each.warnings]),
+      ),
+  });
+  assert.ok(named.includes('c_web'));
+  assert.doesNotMatch([...named, ...lines].join('\n'), /pr_/);
+  assert.deepEqual([drainedIn(site), await patch(site)], [[], []]);
+});
+
+test('[PRV22] a drain mentions a broken preview, and neither needs consent nor fails', async () => {
+  using site = await withBrokenPreview();
+  const terminal = new FakeTerminal();
+  const options = { nodeId: 'n2', name: 'n2', leaveVolumes: false, detach: false, yes: false };
+  const client = site.connect((_name, work) => work());
+  await site.cluster.during(
+    drain(client, terminal, { ...options, quiet: true, timeoutMs: 120_000 }),
+  );
+  assert.match(terminal.stderr, /^Note: service pr_cache stops and waits/m);
+  assert.doesNotMatch(terminal.stderr, /Warning/);
+  assert.deepEqual([drainedIn(site), site.homeOf('pr_data') === 'n2'], [['n2'], false]);
+});

@@ -32,6 +32,8 @@ import {
 import type { Caller } from './machine.ts';
 import { Server } from './server.ts';
 import { virtualTimers } from './timers.ts';
+import { PREVIEWS } from '../../../src/main/workloads/previews/stored.ts';
+import { Preview, PreviewRecord } from '../../../src/shared/wire/gen/previews.ts';
 
 const { ACTIVE, PAUSE, DRAIN } = NodeSpecAvailability;
 const ELECTION_MS = 2000;
@@ -220,6 +222,8 @@ export class Site implements Disposable {
     await allow(home);
     const options = { author: 'user', timeoutMs: 120_000, acceptsDangers: true };
     await cluster.during(deployStack(client, desiredStack(name, stack), options));
+    if (stack.isPreview)
+      await cluster.write((tx) => PREVIEWS.create(tx, name, PreviewRecord.create({ stack: name })));
     await allow(home, standby);
     for (const [key, { life }] of Object.entries(stack.services)) {
       const id = cluster.service(`${name}_${key}`)?.id ?? assert.fail();
@@ -275,6 +279,13 @@ export class Site implements Disposable {
       implement('Problems', {
         ListServiceConditions: (request) =>
           listConditions({ store, nowMs, turns, call: this.manager.call }, request, tracked),
+      }),
+      implement('Previews', {
+        ListPreviews: () => ({
+          previews: store.view((view) =>
+            PREVIEWS.all(view).map(({ value }) => Preview.create(value)),
+          ),
+        }),
       }),
       implement('Dns', {
         ListHosts: () => ListDnsHostsResponse.create(),

@@ -9,6 +9,8 @@ import { NodeSpecAvailability } from '../../../src/shared/wire/gen/specs.ts';
 import { VolumeStandby } from '../../../src/shared/wire/gen/volume_records.ts';
 import type { Options } from './cluster.ts';
 import { MovingCluster } from './moving-cluster.ts';
+import { PREVIEWS } from '../../../src/main/workloads/previews/stored.ts';
+import { PreviewRecord } from '../../../src/shared/wire/gen/previews.ts';
 
 async function open(db: Options = {}) {
   const cluster = await MovingCluster.withDb({ replicas: 0 });
@@ -96,4 +98,16 @@ test('[VMOV70] groups that each fit are refused only if they do not fit together
   assert.equal(refusals(sizes), '');
   await setFree(100, 10);
   assert.match(refusals(sizes), /data, files together, of which files \(70B\) .* not for all/);
+});
+
+test("[PRV22] a preview's volume needs no room", async () => {
+  const { cluster, setFree, refusals } = await open();
+  await setFree(100, 100);
+  await cluster.write((tx) => {
+    const { id, ...record } = cluster.record();
+    volumeRecords.update(tx, id, { ...record, stack: 'pr-1' });
+  });
+  assert.match(refusals({ data: 500 }), /no room for volume data/);
+  await cluster.write((tx) => PREVIEWS.create(tx, 'pr-1', PreviewRecord.create({ stack: 'pr-1' })));
+  assert.equal(refusals({ data: 500 }), '');
 });

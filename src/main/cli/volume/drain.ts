@@ -102,8 +102,10 @@ export async function drain(
   const own = listed.filter((volume) => isLeaving(volume, nodeId));
   const ids = drained === undefined || leaveVolumes ? [] : own.map(({ id }) => id);
   const watch = new VolumeWatch(cluster, terminal, options);
-  const settled =
-    ids.length === 0 ? [] : await watch.volumes(ids, (volume) => isPending(volume, nodeId));
+  // A preview's data gets the time to leave, but its tasks need not start on the new home.
+  const isAwaited = (volume: NamedVolume): boolean =>
+    isPending(volume, nodeId) && (isOrdinary.volume(volume) || volume.record?.trial === undefined);
+  const settled = ids.length === 0 ? [] : await watch.volumes(ids, isAwaited);
   const volumes = settled.filter(isOrdinary.volume);
   const replacements = new Replacements(tasks.filter(isOrdinary.task));
   await watch.until(() => isEmpty(cluster, nodeId, name));

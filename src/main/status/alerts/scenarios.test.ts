@@ -36,6 +36,7 @@ import { VolumeProblems } from '../problems/data/volumes.ts';
 import { DownNodes } from '../problems/nodes/nodes.ts';
 import { failedReleases } from '../problems/releases.ts';
 import { ServiceProblems } from '../problems/services/source.ts';
+import type { Found } from '../problems/source.ts';
 import { labContext } from '../problems/testing/context.ts';
 import { ProblemTracker } from '../problems/tracker.ts';
 import { type Send, TICK_MS } from './context.ts';
@@ -43,6 +44,8 @@ import { PAYLOADS } from './core/payload.ts';
 import { AFTER_DEFAULT_MS } from './core/planner.ts';
 import { LeaderSender } from './senders.ts';
 import { allAlerts, putAlert } from '../alert-records/stored.ts';
+import { dropPreview, PREVIEWS } from '../../workloads/previews/stored.ts';
+import { PreviewRecord } from '../../../shared/wire/gen/previews.ts';
 
 const MINUTE = 60_000;
 const { READY, DOWN } = NodeStatusState;
@@ -68,6 +71,8 @@ const API: Init<ServiceSpec> = {
 class Shop extends Fleet {
   readonly received: AlertMessage[] = [];
   isApiBroken = false;
+  /** What a further source reports. */
+  found: readonly Found[] = [];
   #leader = new DisposableStack();
   #listed: readonly Problem[] = [];
 
@@ -136,6 +141,7 @@ class Shop extends Fleet {
         failedReleases(context),
         new DownNodes(context),
         new VolumeProblems(context),
+        { subject: 'the rest', hasStacks: true, read: () => ({ found: this.found }) },
       ]),
     );
     tracker.subscribe(({ problems }) => (this.#listed = problems));
@@ -195,6 +201,10 @@ class Shop extends Fleet {
       if (volumeRecords.get(tx, 'v') === undefined) volumeRecords.create(tx, 'v', record);
       else volumeRecords.update(tx, 'v', record);
     });
+  }
+
+  makePreview(stack: string): Promise<void> {
+    return this.write((tx) => PREVIEWS.create(tx, stack, PreviewRecord.create({ stack })));
   }
 
   settings(init: Init<VolumeSettings>): Promise<void> {
@@ -584,4 +594,43 @@ test('[PRB26] a down node is the cause of what needs it, but never of a loss, an
       );
     }
   }
+});
+
+test("[PRV20] [PRV21] a preview's outage and missing backups send nothing and stop no heartbeat, until it becomes ordinary", async () => {
+  const shop = await Shop.start();
+  await shop.makePreview('shop');
+  await shop.volume({ stack: 'shop', standbys: [] });
+  await shop.settings({ copies: { count: 1, every: durationOf(MINUTE) } });
+  shop.isApiBroken = true;
+  await shop.pass(10 * MINUTE);
+  shop.elect();
+  shop.received.length = 0;
+  await shop.pass(10 * MINUTE);
+  assert.deepEqual(shop.messages, []);
+  assert.ok(shop.received.length >= 9, `${shop.received.length} heartbeats`);
+  await shop.write((tx) => dropPreview(tx, 'shop'));
+  await shop.pass(5 * MINUTE);
+  assert.deepEqual(shop.alerts.flat().toSorted(), [
+    'copy-overdue shop_data',
+    'crashing api',
+    'outage shop',
+  ]);
+});
+
+test('[PRV21] no problem of a preview is sent, even if its source reports it after the removal', async () => {
+  const shop = await Shop.start();
+  await shop.makePreview('pr-1');
+  await shop.volume({ stack: 'pr-1', users: [], standbys: [] });
+  const about = { name: 'x', reason: 'it is broken', command: 'skein ps' };
+  shop.found = PROBLEM_CODES.flatMap((code): Found[] => [
+    { ...about, code, kind: 'service', objectId: 'x', stack: 'pr-1' },
+    { ...about, code, kind: 'volume', objectId: 'v' },
+  ]);
+  await shop.pass(10 * MINUTE);
+  await shop.write((tx) => {
+    volumeRecords.remove(tx, 'v');
+    dropPreview(tx, 'pr-1');
+  });
+  await shop.pass(10 * MINUTE);
+  assert.deepEqual([shop.codes, shop.messages], [[], []]);
 });

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { SENT_LABEL } from '../../../shared/client/deploy/versions.ts';
 import { Random } from '../../../shared/kit/random.ts';
 import { LABELS } from '../../../shared/model/labels/table.ts';
-import { DOCKER_LABEL, secretPrefixOf } from '../../../shared/stack/labels.ts';
+import { DOCKER_LABEL, secretPrefixOf, stackOf } from '../../../shared/stack/labels.ts';
 import { Node, Secret, Service } from '../../../shared/wire/gen/objects.ts';
 import {
   BeginReleaseRequest,
@@ -18,6 +18,8 @@ import { lock, unlock } from './locks.ts';
 import { getRoom, makeRoom } from './room.ts';
 import { begin, get, list, update } from './service.ts';
 import { reportsOf } from '../volumes/locate.ts';
+import { PREVIEWS } from '../previews/stored.ts';
+import { PreviewRecord } from '../../../shared/wire/gen/previews.ts';
 
 const BUDGET = 6400;
 
@@ -73,9 +75,12 @@ async function setUp() {
     deploy,
     releases,
     kept: (stack: string) => releases(stack).flatMap((each) => (each.expired ? [] : each.number)),
-    storedBytes: () =>
+    makePreview: (stack: string) =>
+      store.update((tx) => PREVIEWS.create(tx, stack, PreviewRecord.create({ stack }))),
+    storedBytes: (stacks: readonly string[]) =>
       store
         .view((view) => [...view.secrets.all()])
+        .filter((secret) => stacks.includes(stackOf(secret) ?? ''))
         .reduce((sum, { spec }) => sum + (isSent(spec) ? spec.data.length : 0), 0),
   };
 }
@@ -112,23 +117,45 @@ test('[RLS102] over the budget, only a deploy that adds bytes is refused, and no
   assert.deepEqual(kept('shop'), [6, 5, 4, 3, 2, 1]);
 });
 
-test('[RLS100] [RLS101] [RLS103] any deploys stay within the budget, as planned, and keep the way back', async (t) => {
+test('[PRV25] previews that have used up their budget are refused, even in the plan of a first deploy', async () => {
+  const { context, deploy, makePreview } = await setUp();
+  await makePreview('pr-1');
+  await deploy('pr-1', 600);
+  const request = { stack: 'pr-2', addedBytes: 100, usedIds: [] };
+  assert.match(
+    getRoom(context, request, true).refusal,
+    /of all previews to 640B.* remove a preview$/,
+  );
+  assert.equal((await deploy('shop', BUDGET))?.refusal, '');
+});
+
+test('[RLS100] [RLS101] [RLS103] [PRV25] any deploys stay within the budget, as planned, and keep the way back', async (t) => {
   const seed = BigInt(Date.now());
   t.diagnostic(`seed ${seed}`);
   const random = new Random(seed);
-  const { context, deploy, releases, storedBytes } = await setUp();
-  const stacks = ['shop', 'blog'];
+  const { context, deploy, releases, storedBytes, makePreview } = await setUp();
+  const [ordinary, previews] = [
+    ['shop', 'blog'],
+    ['pr-1', 'pr-2'],
+  ];
+  for (const stack of previews) await makePreview(stack);
+  const stacks = [...ordinary, ...previews];
   const expired = () =>
     stacks
       .flatMap(releases)
       .flatMap((each) => (each.expired ? `${each.stack} ${each.number}` : []));
-  for (let i = 0; i < 150; i += 1) {
-    const stack = stacks[random.below(2)] ?? '';
+  for (let i = 0; i < 250; i += 1) {
+    const stack = stacks[random.below(4)] ?? '';
+    const [others, divisor] = previews.includes(stack) ? [ordinary, 10] : [previews, 1];
+    const ofOthers = storedBytes(others);
     const outcome = random.below(3) === 0 ? 'failed' : 'succeeded';
     const before = new Set(expired());
     // Even five such files of each stack fit, so no deploy is refused.
-    const room = await deploy(stack, 300 + random.below(340), outcome, random.below(4) === 0);
-    assert.ok(storedBytes() <= BUDGET, `${storedBytes()} bytes`);
+    const bytes = Math.floor((300 + random.below(340)) / divisor);
+    const room = await deploy(stack, bytes, outcome, random.below(4) === 0);
+    assert.ok(storedBytes(ordinary) <= BUDGET, `${storedBytes(ordinary)} bytes`);
+    assert.ok(storedBytes(previews) <= BUDGET / 10, `${storedBytes(previews)} bytes of previews`);
+    assert.equal(storedBytes(others), ofOthers);
     if (room !== undefined) {
       assert.equal(room.refusal, '');
       const planned = room.expiring.map((each) => `${each.stack} ${each.number}`);
