@@ -17,13 +17,14 @@ import { CommandError } from './command-error.ts';
 import type { Terminal } from './terminal/terminal.ts';
 import { type ProjectFlags, projectFlags } from './project.ts';
 import { invalid, projectSources, stackFiles, subjectOf } from './project-sources.ts';
-import { namesText } from './present/plan.ts';
+import { namesText, warningsOf } from './present/plan.ts';
 import {
   type Fetched,
   type Reading,
   readWithVariables,
   requireComparable,
 } from './project-variables.ts';
+import { asPreview } from '../../shared/client/deploy/preview-stack.ts';
 
 export const stackFileFlags = {
   ...projectFlags,
@@ -115,8 +116,10 @@ export async function desiredStack(
   terminal.err(fetched === undefined ? envFileWarning(result, around) : otherDotEnvWarning(result));
   const { relativeBinds, pwdBinds, project } = outside;
   const listedBy = around.listed && (files.preview === undefined ? 'name' : 'pattern');
+  const preview = listedBy === 'pattern' ? asPreview(desired) : undefined;
+  terminal.err(warningsOf(preview?.notes.map((note) => ({ note })) ?? []));
   return {
-    ...desired,
+    ...(preview?.stack ?? desired),
     relativeBinds,
     pwdBinds,
     project,

@@ -49,31 +49,51 @@ test('a preview yields to other stacks', async (t) => {
       return (await control.UpdateService({ serviceId, serviceVersion, spec }, CALL)).service;
     });
 
-  await t.test('[PRV23] its tasks reserve nothing, have a limit, and are killed first', async () => {
-    const task = await until('the task runs', TIMEOUT_MS, async () =>
-      (await control.ListTasks({})).tasks.find(({ status }) => status.state === TaskState.RUNNING),
-    );
-    const updated = await update(withResources(SPEC, 'limits', { memoryBytes: 2 ** 31 }));
-    assert.deepEqual(
-      [withTask(SPEC, task.spec), updated.spec].map((spec) => [
-        spec.task.resources?.reservations,
-        spec.task.resources?.limits?.memoryBytes,
-        containerOf(spec).oomScoreAdj,
-      ]),
-      [
-        [undefined, 2 ** 30, 1000],
-        [undefined, 2 ** 31, 1000],
-      ],
-    );
-  });
+  await t.test(
+    '[PRV23] its tasks reserve nothing, have a limit, and are killed first',
+    async () => {
+      const task = await until('the task runs', TIMEOUT_MS, async () =>
+        (await control.ListTasks({})).tasks.find(
+          ({ status }) => status.state === TaskState.RUNNING,
+        ),
+      );
+      const updated = await update(withResources(SPEC, 'limits', { memoryBytes: 2 ** 31 }));
+      assert.deepEqual(
+        [withTask(SPEC, task.spec), updated.spec].map((spec) => [
+          spec.task.resources?.reservations,
+          spec.task.resources?.limits?.memoryBytes,
+          containerOf(spec).oomScoreAdj,
+        ]),
+        [
+          [undefined, 2 ** 30, 1000],
+          [undefined, 2 ** 31, 1000],
+        ],
+      );
+    },
+  );
 
   await t.test('[PRV20] its stack can get no standby copies', async () => {
-    const request = { name: stackPolicyName(STACK), settings: { copies: { count: 1, every: { seconds: 300 } } }, coverage: {} };
-    await assert.rejects(volumes.SetSettings(request, CALL), /a preview has no backups or standby copies/);
+    const request = {
+      name: stackPolicyName(STACK),
+      settings: { copies: { count: 1, every: { seconds: 300 } } },
+      coverage: {},
+    };
+    await assert.rejects(
+      volumes.SetSettings(request, CALL),
+      /a preview has no backups or standby copies/,
+    );
   });
 
-  const labels = { ...SPEC.annotations.labels, 'skein.sim.run-ms': '10', 'skein.sim.exit-code': '4' };
-  await update({ ...SPEC, annotations: { ...SPEC.annotations, labels }, task: { ...SPEC.task, forceUpdate: 1 } });
+  const labels = {
+    ...SPEC.annotations.labels,
+    'skein.sim.run-ms': '10',
+    'skein.sim.exit-code': '4',
+  };
+  await update({
+    ...SPEC,
+    annotations: { ...SPEC.annotations, labels },
+    task: { ...SPEC.task, forceUpdate: 1 },
+  });
   await until('it crashes', TIMEOUT_MS, async () =>
     (await problems.ListProblems({})).previewProblems.some(({ code }) => code === 'crashing'),
   );
@@ -81,22 +101,38 @@ test('a preview yields to other stacks', async (t) => {
   await t.test('[PRV21] "problems" lists it apart, and fails only if it is named', async () => {
     const skein = (...args: readonly string[]) =>
       tryRun(process.execPath, SKEIN, 'problems', `--socket=${nodes.socket('a')}`, ...args);
-    const [all, json, own] = await Promise.all([skein(), skein('--format=json'), skein(`--stack=${STACK}`)]);
+    const [all, json, own] = await Promise.all([
+      skein(),
+      skein('--format=json'),
+      skein(`--stack=${STACK}`),
+    ]);
     assert.deepEqual([all.code, json.code, own.code], [0, 0, 1]);
-    assert.match(all.stdout, /^No problems found, except in previews\n\nPreviews:\n.*^crashing +service shop-pr-1_web /ms);
+    assert.match(
+      all.stdout,
+      /^No problems found, except in previews\n\nPreviews:\n.*^crashing +service shop-pr-1_web /ms,
+    );
     assert.match(json.stdout, /"code":"crashing".*"preview":true\}$/m);
     assert.doesNotMatch(own.stdout, /Previews:/);
   });
 
-  await t.test('[PRV21] [PRV22] only its own metrics have its problems, and doctor ignores it', async () => {
-    const countsOf = async (stack: string): Promise<unknown> => {
-      const { families } = await metrics.GetMetrics({ of: 'cluster', stack });
-      return ['skein_preview_info', 'skein_problem_start_timestamp_seconds'].map((wanted) =>
-        families.some(({ name, samples }) => name === wanted && samples.length > 0),
+  await t.test(
+    '[PRV21] [PRV22] only its own metrics have its problems, and doctor ignores it',
+    async () => {
+      const countsOf = async (stack: string): Promise<unknown> => {
+        const { families } = await metrics.GetMetrics({ of: 'cluster', stack });
+        return ['skein_preview_info', 'skein_problem_start_timestamp_seconds'].map((wanted) =>
+          families.some(({ name, samples }) => name === wanted && samples.length > 0),
+        );
+      };
+      assert.deepEqual(
+        [await countsOf(''), await countsOf(STACK)],
+        [
+          [true, false],
+          [true, true],
+        ],
       );
-    };
-    assert.deepEqual([await countsOf(''), await countsOf(STACK)], [[true, false], [true, true]]);
-    const facts = await readFacts(cluster);
-    assert.deepEqual([facts.services, facts.problems], [[], []]);
-  });
+      const facts = await readFacts(cluster);
+      assert.deepEqual([facts.services, facts.problems], [[], []]);
+    },
+  );
 });

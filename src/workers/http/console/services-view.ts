@@ -93,7 +93,7 @@ export function servicesView(
             return serviceRow(currentRow(context, row), used.get(id), application.of(row.service));
           }),
           previews: previews
-            .filter(isOwn)
+            .filter((each) => !stack || each.stack === stack)
             .map((each) => ({ stack: each.stack, createdAt: timeOf(each.createdAt) })),
           releases: (releases && !stack ? runningOf(releases) : releases)?.map(releaseRow) ?? null,
           paging: { offset: page.offset, total: page.matching },
