@@ -221,7 +221,7 @@ test('[PRV22] a drain mentions a broken preview, and neither needs consent nor f
   using site = await withBrokenPreview();
   const terminal = new FakeTerminal();
   const options = { nodeId: 'n2', name: 'n2', leaveVolumes: false, detach: false, yes: false };
-  const client = site.connect((_name, work) => work());
+  const client = site.connect(async (_name, work) => work());
   await site.cluster.during(
     drain(client, terminal, { ...options, quiet: true, timeoutMs: 120_000 }),
   );
