@@ -1,6 +1,6 @@
 /** What the manager enforces for a preview, with a client that knows none of these rules. */
 import assert from 'node:assert/strict';
-import { mkdtempDisposable } from 'node:fs/promises';
+import { mkdtempDisposable, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
@@ -29,6 +29,15 @@ const SPEC = ServiceSpec.create({
   },
   mode: { case: 'replicated', value: { replicas: 1n } },
 });
+
+const COMPOSE = `
+x-skein:
+  stacks: { shop-pr-*: {} }
+  copies: 1
+services:
+  db: { image: db, mem_reservation: 1g, volumes: [data:/data] }
+volumes: { data: {} }
+`;
 
 test('a preview yields to other stacks', async (t) => {
   await using directory = await mkdtempDisposable(join(tmpdir(), 'skein-yield-'));
@@ -83,6 +92,35 @@ test('a preview yields to other stacks', async (t) => {
       /a preview has no backups or standby copies/,
     );
   });
+
+  await t.test(
+    '[PRV24] a deploy says what differs from the files, and then finds no change',
+    async () => {
+      const file = join(directory.path, 'compose.yaml');
+      await writeFile(file, COMPOSE);
+      const skein = (verb: string, ...args: readonly string[]) =>
+        tryRun(
+          process.execPath,
+          SKEIN,
+          'stack',
+          verb,
+          `--socket=${nodes.socket('a')}`,
+          '-c',
+          file,
+          ...args,
+          'shop-pr-2',
+        );
+      const { code, stderr } = await skein('deploy', '--detach');
+      assert.equal(code, 0, stderr);
+      assert.match(
+        stderr,
+        /^Note: in a preview, each task of shop-pr-2_db may use 1 GiB of memory/m,
+      );
+      const diff = await skein('diff');
+      assert.equal(diff.code, 0, diff.stdout + diff.stderr);
+      assert.doesNotMatch(diff.stdout, /updated|created/);
+    },
+  );
 
   const labels = {
     ...SPEC.annotations.labels,

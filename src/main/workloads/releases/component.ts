@@ -3,7 +3,6 @@ import { previewOfCall } from '../../../shared/rpc/preview-header.ts';
 import { authorOf } from '../../cluster/rpc/author.ts';
 import { type Handlers, implement, type Implementation } from '../../cluster/rpc/service.ts';
 import type { ReleasesContext } from './context.ts';
-import { previewOfCall } from '../../../shared/rpc/preview-header.ts';
 
 const releases = () => import('./service.ts');
 const room = () => import('./room.ts');
