@@ -115,7 +115,7 @@ export class ProblemsCommand extends ClientCommand {
           this.print(allWellText(list));
         await this.#printChanges(before && previewsOf(before), previewsOf(list), now, true);
         const known = new Set(before && warningsOf(before));
-        for (const warning of warningsOf(list)) if (!known.has(warning)) this.#warn(warning);
+        for (const warning of new Set(warningsOf(list)).difference(known)) this.#warn(warning);
         before = list;
       }
     } finally {

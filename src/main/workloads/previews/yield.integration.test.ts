@@ -15,9 +15,12 @@ import { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import { TaskState } from '../../../shared/wire/gen/types.ts';
 import { connect } from '../../api.ts';
 import { readFacts } from '../../cli/doctor/production/facts.ts';
+import { VolumeRecord } from '../../../shared/wire/gen/volume_records.ts';
+import { volumeRecords } from '../volumes/stored.ts';
 
 const SKEIN = join(import.meta.dirname, '../../../../bin/skein.ts');
 const STACK = 'shop-pr-1';
+const NO_PROTECTION = /a preview has no backups or standby copies/;
 const CALL = inPreview(STACK);
 
 /** It reserves more than any node has. */
@@ -44,7 +47,7 @@ test('a preview yields to other stacks', async (t) => {
   const nodes = new Nodes(directory.path);
   await using running = new AsyncDisposableStack();
   running.defer(() => nodes.stop('a'));
-  await nodes.start('a');
+  const node = await nodes.start('a');
   using cluster = connect(nodes.socket('a'));
   const { control, problems, volumes, metrics } = cluster;
   await until('the name is claimed', TIMEOUT_MS, async () => {
@@ -52,6 +55,14 @@ test('a preview yields to other stacks', async (t) => {
     return true;
   });
   const serviceId = (await control.CreateService({ spec: SPEC }, CALL)).service?.id ?? '';
+  const skein = (...args: readonly string[]) =>
+    tryRun(process.execPath, SKEIN, ...args, `--socket=${nodes.socket('a')}`);
+  const seriesOf = async (stack: string): Promise<unknown> => {
+    const { families } = await metrics.GetMetrics({ of: 'cluster', stack });
+    return ['skein_preview_info', 'skein_problem_start_timestamp_seconds'].map((wanted) =>
+      families.some(({ name, samples }) => name === wanted && samples.length > 0),
+    );
+  };
   const update = (spec: ServiceSpec) =>
     until('the update is stored', TIMEOUT_MS, async () => {
       const serviceVersion = (await control.GetService({ serviceId })).service?.meta.version;
@@ -87,10 +98,7 @@ test('a preview yields to other stacks', async (t) => {
       settings: { copies: { count: 1, every: { seconds: 300 } } },
       coverage: {},
     };
-    await assert.rejects(
-      volumes.SetSettings(request, CALL),
-      /a preview has no backups or standby copies/,
-    );
+    await assert.rejects(volumes.SetSettings(request, CALL), NO_PROTECTION);
   });
 
   await t.test(
@@ -98,25 +106,13 @@ test('a preview yields to other stacks', async (t) => {
     async () => {
       const file = join(directory.path, 'compose.yaml');
       await writeFile(file, COMPOSE);
-      const skein = (verb: string, ...args: readonly string[]) =>
-        tryRun(
-          process.execPath,
-          SKEIN,
-          'stack',
-          verb,
-          `--socket=${nodes.socket('a')}`,
-          '-c',
-          file,
-          ...args,
-          'shop-pr-2',
-        );
-      const { code, stderr } = await skein('deploy', '--detach');
+      const { code, stderr } = await skein('stack', 'deploy', '--detach', '-c', file, 'shop-pr-2');
       assert.equal(code, 0, stderr);
       assert.match(
         stderr,
         /^Note: in a preview, each task of shop-pr-2_db may use 1 GiB of memory/m,
       );
-      const diff = await skein('diff');
+      const diff = await skein('stack', 'diff', '-c', file, 'shop-pr-2');
       assert.equal(diff.code, 0, diff.stdout + diff.stderr);
       assert.doesNotMatch(diff.stdout, /updated|created/);
     },
@@ -137,12 +133,10 @@ test('a preview yields to other stacks', async (t) => {
   );
 
   await t.test('[PRV21] "problems" lists it apart, and fails only if it is named', async () => {
-    const skein = (...args: readonly string[]) =>
-      tryRun(process.execPath, SKEIN, 'problems', `--socket=${nodes.socket('a')}`, ...args);
     const [all, json, own] = await Promise.all([
-      skein(),
-      skein('--format=json'),
-      skein(`--stack=${STACK}`),
+      skein('problems'),
+      skein('problems', '--format=json'),
+      skein('problems', `--stack=${STACK}`),
     ]);
     assert.deepEqual([all.code, json.code, own.code], [0, 0, 1]);
     assert.match(
@@ -156,14 +150,8 @@ test('a preview yields to other stacks', async (t) => {
   await t.test(
     '[PRV21] [PRV22] only its own metrics have its problems, and doctor ignores it',
     async () => {
-      const countsOf = async (stack: string): Promise<unknown> => {
-        const { families } = await metrics.GetMetrics({ of: 'cluster', stack });
-        return ['skein_preview_info', 'skein_problem_start_timestamp_seconds'].map((wanted) =>
-          families.some(({ name, samples }) => name === wanted && samples.length > 0),
-        );
-      };
       assert.deepEqual(
-        [await countsOf(''), await countsOf(STACK)],
+        [await seriesOf(''), await seriesOf(STACK)],
         [
           [true, false],
           [true, true],
@@ -173,4 +161,12 @@ test('a preview yields to other stacks', async (t) => {
       assert.deepEqual([facts.services, facts.problems], [[], []]);
     },
   );
+
+  const store = node.manager?.store ?? assert.fail();
+
+  await t.test('[PRV20] its volume gets no backup on request either', async () => {
+    const record = VolumeRecord.create({ name: `${STACK}_data`, stack: STACK });
+    await store.update((tx) => volumeRecords.create(tx, 'data', record));
+    await assert.rejects(cluster.backups.CreateBackup({ recordIds: ['data'] }), NO_PROTECTION);
+  });
 });
