@@ -147,7 +147,7 @@ test('[PRB8] without a leader the list is stale, and has a quorum problem', asyn
   assert.match(await lab.after(7000), /^quorum\/cluster\/cluster: this manager has no contact/);
   const ofStack = lab.tracker.list('shop');
   await lab.pass(500);
-  assert.deepEqual(await ofStack, { problems: [], stale: true, warnings: [], outages: [] });
+  assert.deepEqual(await ofStack, ProblemList.create({ stale: true }));
   lab.hasLeader = true;
   assert.equal(await lab.after(4000), '');
   assert.equal(lab.list?.stale, false);

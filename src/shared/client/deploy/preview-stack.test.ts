@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { withPreviewResources } from '../../model/services/preview-resources.ts';
+import { withPreviewResources } from '../../spec/preview-resources.ts';
 import { readStack } from '../../stack/in-memory.ts';
 import { asPreview } from './preview-stack.ts';
 

@@ -4,7 +4,7 @@ import {
   memoryLimitOf,
   PREVIEW_MEMORY_BYTES,
   withPreviewResources,
-} from '../../model/services/preview-resources.ts';
+} from '../../spec/preview-resources.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
 import type { DesiredStack } from './steps.ts';
 

@@ -2,8 +2,8 @@
  * Makes a preview's service yield to everything else (PRV23). The rule changes the stored spec, so placement, drains and
  * nodes of any version obey it without knowing about previews. A deploy applies it too, so that its plan is true.
  */
-import { withContainer, withRequirements, withResources } from '../../spec/edit.ts';
-import type { ServiceSpec } from '../../wire/gen/specs.ts';
+import { withContainer, withRequirements, withResources } from './edit.ts';
+import type { ServiceSpec } from '../wire/gen/specs.ts';
 
 export const PREVIEW_MEMORY_BYTES = 2 ** 30;
 
