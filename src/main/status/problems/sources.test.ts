@@ -5,7 +5,7 @@ import { isLow } from '../../../shared/model/nodes/disk-space.ts';
 import { LOST_DOCKER_RULES_PLUGIN } from '../../../shared/model/nodes/engines.ts';
 import { millisOf } from '../../../shared/model/time.ts';
 import { Cluster, Network, Node, Service, Task } from '../../../shared/wire/gen/objects.ts';
-import type { ProblemList } from '../../../shared/wire/gen/problems.ts';
+import { ProblemList } from '../../../shared/wire/gen/problems.ts';
 import { ListPortsResponse } from '../../../shared/wire/gen/routes.ts';
 import { SERVICES } from '../../../shared/wire/gen/services.ts';
 import {
