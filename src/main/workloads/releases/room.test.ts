@@ -34,7 +34,11 @@ async function setUp() {
   await addNode('manager', NodeRole.MANAGER, 2 ** 30, 10 * BUDGET);
   await addNode('worker', NodeRole.WORKER, 8);
   const take = (stack: string) =>
-    lock(context, LockStackRequest.create({ stack, lockId: 'a', action: 'deploy' }));
+    lock(
+      context,
+      LockStackRequest.create({ stack, lockId: 'a', action: 'deploy' }),
+      stack.startsWith('pr-') ? stack : undefined,
+    );
 
   /** Stores a new file, and a service that uses it. */
   const send = (stack: string, bytes: number) =>
