@@ -34,6 +34,7 @@ import { WAIT_MS } from '../test/support/hosts.ts';
 import { startKnot } from '../test/support/knot.ts';
 import {
   addBuiltImage,
+  addPreview,
   addCarriedArchive,
   addDataToLose,
   addDataToStrand,
@@ -446,6 +447,7 @@ async function writeHost(undo: Undo, entry: string): Promise<Written> {
   await restoreItself(a);
   await addUnknownBackup(a);
   await addBuiltImage(a);
+  await addPreview(a);
   await addSkippedPath(a);
   await addOneTimeServices(a);
   await addBoundNetwork(a);

@@ -100,6 +100,27 @@ export async function addBuiltImage(a: StoredHost): Promise<void> {
   await expectStored(a, 'a built image', 'a build argument');
 }
 
+/** A preview with a volume, and its pattern's key and variables. */
+export async function addPreview(a: StoredHost): Promise<void> {
+  await a.sh(`
+    echo 'URL=db://\${COMPOSE_PROJECT_NAME}' | skein env import --stack 'shop-pr-*' -
+    ssh-keygen -q -t ed25519 -N '' -C fixture -f previews-key
+    skein token create previews --role deployer --stack 'shop-pr-*' --max-stacks 7 \\
+      --hosts '*.preview.test' --ssh-key previews-key.pub`);
+  const web = {
+    image: 'busybox',
+    environment: ['URL'],
+    volumes: ['data:/data'],
+    deploy: { replicas: 0 },
+  };
+  await deployFile(a, 'shop-pr-1', {
+    'x-skein': { variables: 'cluster', stacks: { 'shop-pr-*': {} } },
+    services: { web },
+    volumes: { data: {} },
+  });
+  await expectStored(a, 'a preview', "a pattern's key", "a pattern's variables");
+}
+
 export async function addSkippedPath(a: StoredHost): Promise<void> {
   const backup = { to: 'vault', schedule: '0 0 29 2 *', skip: [`${HOME}/logs`] };
   const web = { image: 'busybox', volumes: [`${HOME}/logs:/logs`], deploy: { replicas: 0 } };

@@ -8,6 +8,7 @@ import { MeshFile } from '../../src/main/network/mesh/mesh-file.ts';
 import { loadTaskKey } from '../../src/main/runtime/node/task-key.ts';
 import { alertStates } from '../../src/main/status/alert-records/stored.ts';
 import { IMAGES } from '../../src/main/workloads/images/stored.ts';
+import { PREVIEWS } from '../../src/main/workloads/previews/stored.ts';
 import { backupStates } from '../../src/main/workloads/volumes/backup-state.ts';
 import { removedRepositories } from '../../src/main/workloads/volumes/backups/repository-stacks.ts';
 import { backupStarts } from '../../src/main/workloads/volumes/backups/starts.ts';
@@ -38,6 +39,7 @@ import {
 } from '../../src/shared/wire/gen/releases.ts';
 import { NetworkChanges, RouteChanges } from '../../src/shared/wire/gen/routes.ts';
 import { StoreSnapshot } from '../../src/shared/wire/gen/snapshot.ts';
+import { StoredApiToken } from '../../src/shared/wire/gen/tokens.ts';
 import type { DataPosition, VolumeRecord } from '../../src/shared/wire/gen/volume_records.ts';
 import type { Codec } from '../../src/shared/wire/runtime.ts';
 import { WAIT_MS } from '../../test/support/hosts.ts';
@@ -123,6 +125,13 @@ const EXPECTED = {
       .filter(({ serviceId }) => services.every(({ id }) => id !== serviceId))
       .some(({ changedFiles }) => changedFiles.some(({ key }) => key !== '')),
   'a built image': ({ resources }) => IMAGES.among(resources).some(({ isBuilt }) => isBuilt),
+  'a preview': ({ resources }) => PREVIEWS.among(resources).length > 0,
+  "a pattern's key": (stored) =>
+    internalSecrets(stored, 'token', StoredApiToken).some(({ token }) => token.maxStacks === 7),
+  "a pattern's variables": (stored) =>
+    internalSecrets(stored, 'variables', VARIABLES_CODEC).some(
+      ({ stack }) => stack === 'shop-pr-*',
+    ),
   'an external volume': ({ resources }) =>
     volumeRecords.among(resources).some(({ isExternal }) => isExternal),
   "a removed service's directory": ({ resources }) =>

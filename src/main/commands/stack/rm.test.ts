@@ -9,7 +9,7 @@ import { FACTS } from '../../../shared/model/nodes/facts.ts';
 import { VolumeBackupState } from '../../../shared/wire/gen/backups.ts';
 import { ImageRecord } from '../../../shared/wire/gen/images.ts';
 import { BindRecord, ServiceMountsRecord } from '../../../shared/wire/gen/mounts.ts';
-import { Node, Service, Task } from '../../../shared/wire/gen/objects.ts';
+import { Node, Secret, Service, Task } from '../../../shared/wire/gen/objects.ts';
 import { MountType, NodeStatusState, TaskState } from '../../../shared/wire/gen/types.ts';
 import { VolumeMode, VolumeRecord } from '../../../shared/wire/gen/volume_records.ts';
 import type { ReportedVolume } from '../../../shared/wire/gen/volumes.ts';
@@ -24,6 +24,8 @@ import { volumeDeclarations } from '../../workloads/volumes/declarations.ts';
 import { bindRecords, serviceMountsRecords } from '../../workloads/volumes/node-data/stored.ts';
 import { updatePolicy, volumeDiscards, volumeRecords } from '../../workloads/volumes/stored.ts';
 import { ready, run, useCluster } from '../testing/typed.ts';
+import { inPreview } from '../../../shared/client/previews.ts';
+import { isPreview } from '../../workloads/previews/stored.ts';
 
 useCluster();
 
@@ -93,6 +95,8 @@ async function openLab(t: TestContext) {
     store,
     volumes: channel.service('Volumes'),
     faults,
+    claim: (stack: string) => channel.service('Previews').ClaimPreview({ stack }),
+    isPreview: (stack: string) => store.view((view) => isPreview(view, stack)),
     onDisk: () => [...disk.keys()].toSorted(),
     stored: () => store.view((view) => [...view.resources.all()].map(({ id }) => id).toSorted()),
     rm: (...argv: string[]) => run('stack:rm', argv, new FakeTerminal(), socket),
@@ -376,6 +380,66 @@ test('[VAPI74] it fails while a node that is up has not reported', async (t) => 
     lab.rm('--volumes', 'shop'),
     /node w1: the node has not reported its volumes/,
   );
+});
+
+test("[PRV6] a preview's written directories and pushed images go too, and its record goes last", async (t) => {
+  const lab = await openLab(t);
+  const stack = 'shop-pr-1';
+  await lab.claim(stack);
+  const [data, uploads] = [`${stack}_data`, `${stack}_dir-uploads`];
+  for (const name of [data, uploads]) await lab.volume(name, stack, {});
+  await lab.service(`${stack}_web`, stack, { own: [data], sent: [uploads] });
+  const image = ImageRecord.create({ name: `${stack}/web`, digest: `sha256:${ANONYMOUS}` });
+  await lab.store.update((tx) => {
+    IMAGES.create(tx, 'image', image);
+    // A restore of the cluster brings back the records of volumes that were deleted since.
+    volumeRecords.create(
+      tx,
+      'lost',
+      VolumeRecord.create({ name: `${stack}_lost`, stack, home: M1 }),
+    );
+    for (const name of [`${stack}_unused`, 'shop_later'])
+      updatePolicy(tx, name, { mode: VolumeMode.FOLLOW }, () => name);
+  });
+  await assert.rejects(lab.rm('--volumes', stack), /--yes/);
+  await lab.worker(NodeStatusState.DOWN);
+  await assert.rejects(lab.rm('--volumes', '--yes', stack), /any volumes on node w1/);
+  await lab.volumes.RemoveStackData({ stack, volumes: ['shop_later'] });
+  assert.ok(lab.isPreview(stack));
+  await lab.store.update((tx) => tx.nodes.remove(W1.nodeId));
+  await lab.rm('--volumes', '--yes', stack);
+  assert.deepEqual([lab.onDisk(), lab.stored()], [[], ['shop_later']]);
+});
+
+test("[PRV6] a preview's record stays while it has other objects, and an image that only it names stays in use", async (t) => {
+  const lab = await openLab(t);
+  const stack = 'shop-pr-1';
+  await lab.claim(stack);
+  const image = ImageRecord.create({ name: `${stack}/web`, digest: `sha256:${ANONYMOUS}` });
+  const spec = { annotations: { name: `${stack}_key`, labels: labelsOf(stack) } };
+  await lab.store.update((tx) => {
+    IMAGES.create(tx, 'image', image);
+    tx.secrets.create(Secret.create({ id: 'key', spec }));
+  });
+  await lab.service('live_web', 'live', { image: storedImageReference({ ...image, tag: '' }) });
+  assert.deepEqual((await lab.volumes.RemoveStackData({ stack })).left, ['its secrets']);
+  assert.ok(lab.isPreview(stack));
+  const { stderr } = await lab.rm('--volumes', '--yes', stack);
+  assert.match(stderr, /images named shop-pr-1\/web stay: other stacks use them/);
+  assert.deepEqual(lab.stored(), ['image']);
+});
+
+test("[PRV2] a node's own volume keeps a name from becoming a preview, but one whose record a restore has lost does not", async (t) => {
+  const lab = await openLab(t);
+  await lab.volume('shop-pr-1_cache', 'shop-pr-1');
+  await assert.rejects(lab.claim('shop-pr-1'), /ordinary stack with volumes/);
+  const request = { stack: 'shop-pr-1', volumes: ['shop-pr-1_cache'] };
+  await lab.volumes.RemoveStackData(request, inPreview('shop-pr-1'));
+  await lab.volume('shop-pr-2_data', 'shop-pr-2', {});
+  await lab.store.update((tx) => volumeRecords.remove(tx, 'shop-pr-2_data'));
+  await lab.claim('shop-pr-2');
+  await lab.rm('--volumes', '--yes', 'shop-pr-2');
+  assert.deepEqual([lab.onDisk(), lab.stored()], [['shop-pr-1_cache'], []]);
 });
 
 test('[VAPI72] under an older leader it changes nothing', async () => {
