@@ -1,4 +1,4 @@
-/** Stored variables between this version and the real programs of 0.7, which know no references. */
+/** Stored variables and previews between this version and the real programs of 0.7, which know no references or patterns. */
 import assert from 'node:assert/strict';
 import { mkdtempDisposable, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -6,6 +6,8 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { connect } from '../src/main/api.ts';
 import { containerOf } from '../src/shared/spec/edit.ts';
+import { Channel } from '../src/main/cluster/rpc/client.ts';
+import { inPreview } from '../src/shared/client/previews.ts';
 import { freePort } from './support/cluster.ts';
 import { Daemon } from './support/daemon.ts';
 import { oldVersion } from './support/old-version.ts';
@@ -22,17 +24,20 @@ const FILES = {
 name: shop
 x-skein: { variables: cluster }
 services: { web: { image: app, env_file: .env, deploy: { replicas: 0 } } }`,
+  'previews.yaml': `
+x-skein: { variables: cluster, stacks: { shop-pr-*: {} } }
+services: { web: { image: app, env_file: .env, deploy: { replicas: 0 } } }`,
+  'plain.yaml': 'services: { web: { image: app, deploy: { replicas: 0 } } }',
   'first.env': `HOST=one\nPASSWORD='${PASSWORD}'`,
   'url.env': 'URL=db://${PASSWORD}@${HOST}',
   'host.env': 'HOST=two',
 };
 const DEPLOY = 'stack deploy --detach --resolve-image=never';
 
-test('[ENV25] programs of 0.7 never deploy or serve an unexpanded reference', async (t) => {
-  await using directory = await mkdtempDisposable(join(tmpdir(), 'skein-variables-'));
-  using undo = new Undo();
+/** Undefined if the git history lacks 0.7. */
+async function openLab(directory: { readonly path: string }, undo: Undo) {
   const old = oldVersion(VERSION_0_7, undo);
-  if (old === undefined) return t.skip('the git history lacks 0.7');
+  if (old === undefined) return undefined;
   const entries = { old, new: undefined };
   type Version = keyof typeof entries;
   const addresses = { a: `127.0.0.1:${await freePort()}`, b: `127.0.0.1:${await freePort()}` };
@@ -41,7 +46,8 @@ test('[ENV25] programs of 0.7 never deploy or serve an unexpanded reference', as
     await writeFile(join(directory.path, name), text);
 
   async function skein(version: Version, line: string, node = 'a'): Promise<string> {
-    const words = [...line.split(' '), `--socket=${socketOf(node)}`];
+    const words = line.split(' ');
+    if (!line.includes('--socket')) words.push(`--socket=${socketOf(node)}`);
     const result = await tryRunIn(directory.path, ...skeinCommand(entries[version]), ...words);
     if (result.code !== 0) throw new Error(`${line}: ${result.stdout}${result.stderr}`);
     return result.stdout;
@@ -66,6 +72,15 @@ test('[ENV25] programs of 0.7 never deploy or serve an unexpanded reference', as
     await until(`${name} answers`, WAIT_MS, () => deployed(name));
     return daemon;
   }
+  return { addresses, socketOf, skein, deployed, start };
+}
+
+test('[ENV25] programs of 0.7 never deploy or serve an unexpanded reference', async (t) => {
+  await using directory = await mkdtempDisposable(join(tmpdir(), 'skein-variables-'));
+  using undo = new Undo();
+  const lab = await openLab(directory, undo);
+  if (lab === undefined) return t.skip('the git history lacks 0.7');
+  const { addresses, socketOf, skein, deployed, start } = lab;
   const withHost = (host: string): readonly string[] => [
     `HOST=${host}`,
     `PASSWORD=${PASSWORD}`,
@@ -108,4 +123,54 @@ test('[ENV25] programs of 0.7 never deploy or serve an unexpanded reference', as
     cluster.variables.SetVariables({ stack: 'shop', variables }),
     /manager b runs an older version/,
   );
+});
+
+test('[PRV13] programs of 0.7 refuse a pattern, and a preview and its key outlast them', async (t) => {
+  await using directory = await mkdtempDisposable(join(tmpdir(), 'skein-previews-'));
+  using undo = new Undo();
+  const lab = await openLab(directory, undo);
+  if (lab === undefined) return t.skip('the git history lacks 0.7');
+  const { addresses, socketOf, skein, deployed, start } = lab;
+  const uses = (name: string, envFile = 'host.env'): readonly string[] => [
+    `token create ${name} --role=deployer --stack=shop-pr-*`,
+    `env import --yes --stack=shop-pr-* ${envFile}`,
+    `${DEPLOY} -c previews.yaml shop-pr-1`,
+  ];
+  using channel = new Channel({ to: 'socket', path: socketOf('a') });
+  async function openKey(): Promise<string> {
+    const sockets = channel.service('TokenSockets').Open({ name: 'ci' });
+    const first = await sockets[Symbol.asyncIterator]().next();
+    return first.done === true ? assert.fail() : first.value.path;
+  }
+
+  let manager = await start('old', 'a');
+  for (const line of uses('ci')) {
+    await assert.rejects(skein('old', line), /invalid|not a valid|unknown/);
+    await assert.rejects(skein('new', line), /cannot use previews: .*older version/);
+  }
+
+  await manager.stop();
+  manager = await start('new', 'a');
+  for (const line of uses('ci')) await skein('new', line);
+  const plain = `${DEPLOY} -c plain.yaml shop-pr-1`;
+  await assert.rejects(skein('old', plain), /it is a preview/);
+  await assert.rejects(skein('old', `${plain} --socket=${await openKey()}`), /names none of them/);
+
+  await manager.stop();
+  manager = await start('old', 'a');
+  {
+    using key = connect(await until('the key works', WAIT_MS, openKey));
+    assert.deepEqual((await key.control.ListServices({}, inPreview('shop-pr-1'))).services, []);
+  }
+
+  await manager.stop();
+  await start('new', 'a');
+  const socket = await until('the key works', WAIT_MS, openKey);
+  await skein('new', `${DEPLOY} -c previews.yaml shop-pr-1 --socket=${socket}`);
+  assert.deepEqual(await deployed(), ['HOST=two']);
+
+  const token = (await skein('new', 'cluster token -q manager')).trim();
+  await start('old', 'b', `--join-addr=${addresses.a}`, `--join-token=${token}`);
+  for (const line of uses('later', 'first.env'))
+    await assert.rejects(skein('new', line), /manager b runs an older version/);
 });

@@ -113,11 +113,10 @@ export async function addPreview(a: StoredHost): Promise<void> {
     volumes: ['data:/data'],
     deploy: { replicas: 0 },
   };
-  await deployFile(a, 'shop-pr-1', {
-    'x-skein': { variables: 'cluster', stacks: { 'shop-pr-*': {} } },
-    services: { web },
-    volumes: { data: {} },
-  });
+  const settings = { variables: 'cluster', stacks: { 'shop-pr-*': {} } };
+  const file = { 'x-skein': settings, services: { web }, volumes: { data: {} } };
+  writeFileSync(join(HOME, 'preview.yaml'), JSON.stringify(file));
+  await a.sh('skein stack deploy --resolve-image never -c preview.yaml shop-pr-1');
   await expectStored(a, 'a preview', "a pattern's key", "a pattern's variables");
 }
 
