@@ -165,7 +165,7 @@ export class StackList {
   }
 
   /** For a pattern too. The cluster of `skein up` has no previews. */
-  #isPreview(stack: string): boolean {
+  isPreview(stack: string): boolean {
     return this.has(stack) && isPattern(this.#keyOf(stack)) && this.#flags.isLocal !== true;
   }
 
@@ -260,7 +260,7 @@ export class StackList {
 
   #envFilesOrDefaultOf(stack: string): readonly string[] {
     const listed = this.#envFilesOf(stack);
-    return listed.length === 0 && !this.#isPreview(stack) ? this.#placed(['.env']) : listed;
+    return listed.length === 0 && !this.isPreview(stack) ? this.#placed(['.env']) : listed;
   }
 
   /** Like `#files`. @throws CommandError if a flag or variable adds a file that only other entries have */
@@ -288,7 +288,7 @@ export class StackList {
   /** @param read those of the entry's env files that are read */
   #files(stack: string, read: readonly string[]): ProjectFiles {
     const { 'compose-file': named = [], 'env-file': namedEnvFiles = [] } = this.#flags;
-    const isPreview = this.#isPreview(stack);
+    const isPreview = this.isPreview(stack);
     const replacesDotEnv = isPreview || this.#envFilesOf(stack).length > 0;
     const around = projectContext(
       replacesDotEnv ? { 'env-file': [...read, ...namedEnvFiles] } : this.#flags,

@@ -1,4 +1,5 @@
 /** Commands that take their stack from the Compose files of the current directory, or have flags that name other files. */
+import { isPattern } from '../../../shared/model/previews.ts';
 import type { ProjectSummary } from '../../../shared/stack/compose/compose-file.ts';
 import { ClientCommand } from './client-command.ts';
 import { CommandError, ExitCode } from '../command-error.ts';
@@ -16,6 +17,8 @@ export type StackSelection = {
   readonly project?: ProjectSummary | undefined;
   /** Whether the files have `x-skein.stacks`, and it lacks this stack. */
   readonly isUnlisted?: boolean;
+  /** Whether only a pattern lists it. */
+  readonly isPreview?: boolean;
 };
 
 export abstract class ProjectCommand extends ClientCommand {
@@ -49,7 +52,9 @@ export abstract class ProjectCommand extends ClientCommand {
     const ofShell = isUnlisted && !isExplicit(flags) ? stackOfShell() : undefined;
     const own = isOwn ? project : undefined;
     const { context } = (ofShell === undefined ? own : await summaries.of(ofShell)) ?? {};
-    return { stack, project, isUnlisted, socket: (await this.selectCluster(context)).socket };
+    const { socket } = await this.selectCluster(context);
+    const isPreview = !isPattern(stack) && list?.isPreview(stack) === true;
+    return { stack, project, isUnlisted, isPreview, socket };
   }
 
   /** Like `selectStack`, but with a name alone only `x-skein.stacks` can select another cluster. */

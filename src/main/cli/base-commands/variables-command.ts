@@ -1,6 +1,6 @@
 /** What the commands of `skein env` share: their stack, and storing values. */
 import { getVariables, setVariables } from '../../../shared/client/variables.ts';
-import { stackOrPatternProblem } from '../../../shared/model/previews.ts';
+import { patternOf, stackOrPatternProblem } from '../../../shared/model/previews.ts';
 import { type Definition, isSameDefinition } from '../../../shared/model/variables.ts';
 import { ofStack } from '../../../shared/stack/labels.ts';
 import { afterStoring } from '../../../shared/stack/variable-references.ts';
@@ -49,16 +49,19 @@ export abstract class VariablesCommand extends ProjectCommand {
    * @returns the names of the stack's other variables
    */
   protected store(
-    { stack, socket, project, isUnlisted }: StackSelection,
+    { stack, socket, project, isUnlisted, isPreview }: StackSelection,
     definitions: readonly Definition[],
     flags: { readonly yes: boolean },
   ): Promise<readonly string[]> {
     return withCluster(socket, async (cluster) => {
       const before = await getVariables(cluster, stack);
-      const isNew = isUnlisted === true && before.length === 0;
+      const isNew = (isUnlisted === true || isPreview === true) && before.length === 0;
       if (isNew && ofStack(stack, (await cluster.control.ListServices({})).services).length === 0) {
+        const cause = isPreview
+          ? `a preview has those of its pattern. Use --stack '${patternOf(stack)}'`
+          : 'neither x-skein.stacks nor the cluster has it. Correct the name, or add it to the list';
         throw new CommandError(
-          `cannot store variables for stack ${stack}: neither x-skein.stacks nor the cluster has it. Correct the name, or add it to the list`,
+          `cannot store variables for stack ${stack}: ${cause}`,
           ExitCode.USAGE,
         );
       }

@@ -13,7 +13,7 @@ import type { View } from '../../cluster/store/view.ts';
 import { isPreview, requirePreview } from '../../workloads/previews/stored.ts';
 import { DEPLOYER_RULES } from '../tokens/deployer/rules.ts';
 import { StackScope } from '../tokens/stack-scope.ts';
-import { ordinaryParts, ordinaryText } from './ordinary.ts';
+import { ordinaryParts, ordinaryText } from '../tokens/ordinary-stacks.ts';
 import type { PreviewsContext } from './service.ts';
 
 const { Control, Previews, Registries, Releases, Runs, Tokens, Volumes } = SERVICES;

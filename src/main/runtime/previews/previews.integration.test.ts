@@ -19,6 +19,7 @@ import { SERVICES } from '../../../shared/wire/gen/services.ts';
 import { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import { MountType, NodeRole } from '../../../shared/wire/gen/types.ts';
 import { VolumeMode, VolumeRecord } from '../../../shared/wire/gen/volume_records.ts';
+import { WatchActionKind } from '../../../shared/wire/gen/watch.ts';
 import { Code, connect, createToken, removeToken } from '../../api.ts';
 import { FakeTerminal } from '../../cli/testing/control-socket.ts';
 import { Channel } from '../../cluster/rpc/client.ts';
@@ -35,7 +36,17 @@ const KEY = { role: 'deployer', stack: PATTERN, hosts: ['*.preview.test'] } as c
 /** A stream that has sent nothing by then has nothing to send. */
 const STREAM_MS = 100;
 
+const OF_NO_PREVIEW = [
+  'CA.GetRootCACertificate',
+  'Operations.ListFeatures',
+  'Previews.ListPreviews',
+  'Tokens.Identify',
+  'Tokens.ListSshManagers',
+];
+
 const labelsOf = (stack: string) => ({ 'com.docker.stack.namespace': stack });
+
+const annotationsOf = (stack: string) => ({ name: `${stack}_a`, labels: labelsOf(stack) });
 
 const specOf = (stack: string, name = 'more'): ServiceSpec =>
   ServiceSpec.create({
@@ -92,6 +103,19 @@ async function outcomeOf(
   }
 }
 
+const isDenied = (outcome: unknown) => outcome instanceof RpcError && outcome.code === DENIED.code;
+
+/** Makes every call, and returns the responses as text, by the names of the calls that have succeeded. */
+async function answersOf(channel: Channel, request: object, preview: string | undefined) {
+  const answers = new Map<string, string>();
+  for (const call of CALLS) {
+    const outcome = await outcomeOf(channel, call, request, preview ? inPreview(preview) : {});
+    const text = inspect(outcome, { depth: null, maxArrayLength: null });
+    if (!(outcome instanceof RpcError)) answers.set(`${call.service}.${call.name}`, text);
+  }
+  return answers;
+}
+
 test('previews', async (t) => {
   await using directory = await mkdtempDisposable(join(tmpdir(), 'skein-previews-'));
   const nodes = new Nodes(directory.path, STEADY_LEADER);
@@ -105,11 +129,8 @@ test('previews', async (t) => {
   using admin = connect(root);
   using follower = new Channel({ to: 'socket', path: root });
   async function open(name: string): Promise<string> {
-    const first = await follower
-      .service('TokenSockets')
-      .Open({ name })
-      [Symbol.asyncIterator]()
-      .next();
+    const sockets = follower.service('TokenSockets').Open({ name });
+    const first = await sockets[Symbol.asyncIterator]().next();
     return first.done === true ? assert.fail() : first.value.path;
   }
   const config = await Config.load(join(import.meta.dirname, '../../../..'));
@@ -153,21 +174,22 @@ test('previews', async (t) => {
   using keyChannel = new Channel({ to: 'socket', path: keySocket });
   const claim = (stack: string, cluster = key) =>
     cluster.previews.ClaimPreview({ stack }, inPreview(stack));
+  const variablesOf = async (stack: string, options?: CallOptions, cluster = key) =>
+    (await cluster.variables.GetVariables({ stack }, options)).variables.map(({ value }) => value);
   const removeData = (stack: string) => key.volumes.RemoveStackData({ stack }, inPreview(stack));
 
   await t.test(
     '[PRV2] a name that has anything of an ordinary stack cannot become a preview',
     async () => {
-      const annotations = (stack: string) => ({ name: `${stack}_a`, labels: labelsOf(stack) });
       const data = Buffer.from('a');
       const makers: Readonly<Record<string, (stack: string) => Promise<unknown>>> = {
         services: (stack) => admin.control.CreateService({ spec: specOf(stack) }),
         networks: (stack) =>
-          admin.control.CreateNetwork({ spec: { annotations: annotations(stack) } }),
+          admin.control.CreateNetwork({ spec: { annotations: annotationsOf(stack) } }),
         secrets: (stack) =>
-          admin.control.CreateSecret({ spec: { annotations: annotations(stack), data } }),
+          admin.control.CreateSecret({ spec: { annotations: annotationsOf(stack), data } }),
         configs: (stack) =>
-          admin.control.CreateConfig({ spec: { annotations: annotations(stack), data } }),
+          admin.control.CreateConfig({ spec: { annotations: annotationsOf(stack), data } }),
         volumes: (stack) =>
           store.update((tx) =>
             volumeRecords.create(tx, stack, VolumeRecord.create({ name: 'v', stack })),
@@ -247,19 +269,21 @@ test('previews', async (t) => {
     writeFileSync(file, 'URL=db://${COMPOSE_PROJECT_NAME}');
     await skein('env:import', `--stack=${PATTERN}`, file);
     await skein('env:import', '--stack=shop', file);
-    const read = async (stack: string, options?: CallOptions, cluster = key) =>
-      (await cluster.variables.GetVariables({ stack }, options)).variables.map(
-        ({ value }) => value,
-      );
     for (const stack of ['shop-pr-1', 'shop-pr-99'])
       for (const cluster of [key, admin])
         for (const asked of [stack, PATTERN])
-          assert.deepEqual(await read(asked, inPreview(stack), cluster), [`db://${stack}`]);
-    assert.deepEqual(await read('shop-pr-1', {}, admin), ['db://shop-pr-1']);
-    assert.deepEqual(await read('shop-pr-old', {}, admin), []);
+          assert.deepEqual(await variablesOf(asked, inPreview(stack), cluster), [`db://${stack}`]);
+    assert.deepEqual(await variablesOf('shop-pr-1', {}, admin), ['db://shop-pr-1']);
+    assert.deepEqual(await variablesOf('shop-pr-old', {}, admin), []);
     writeFileSync(file, 'OWN=1');
     await assert.rejects(
       skein('env:import', '--stack=shop-pr-1', file),
+      /Use --stack 'shop-pr-\*'/,
+    );
+    const listing = join(directory.path, 'listing.yaml');
+    writeFileSync(listing, 'x-skein: { stacks: { shop-pr-*: {} } }\nservices: { a: { image: a } }');
+    await assert.rejects(
+      skein('env:import', '-c', listing, '--stack=shop-pr-99', file),
       /Use --stack 'shop-pr-\*'/,
     );
     await assert.rejects(skein('env:import', '--stack=shop*', file), /not a valid pattern/);
@@ -270,7 +294,7 @@ test('previews', async (t) => {
     );
     await createToken(admin, { name: 'old', role: 'deployer', stack: 'shop-pr-old' });
     using old = connect(await open('old'));
-    await assert.rejects(read('shop-pr-old', inPreview('shop-pr-old'), old), DENIED);
+    await assert.rejects(variablesOf('shop-pr-old', inPreview('shop-pr-old'), old), DENIED);
   });
 
   await t.test('[PRV8] only a deployer gets a pattern, and no ports', async () => {
@@ -392,19 +416,18 @@ test('previews', async (t) => {
       };
       for (const [stack, named] of Object.entries(headers)) {
         const { request, ids } = await requestAbout(stack);
+        const hidden = [...ids, `${stack}_`, `private-to-${stack}'`];
         for (const preview of named) {
-          const options = preview === undefined ? {} : inPreview(preview);
-          for (const call of CALLS) {
-            const title = `${call.service}.${call.name} about ${stack}, in preview ${preview}`;
-            const outcome = await outcomeOf(keyChannel, call, request, options);
-            if (outcome instanceof RpcError) continue;
-            const isOfPattern = /^(?:Identify|ListSshManagers|ListFeatures|ListPreviews|GetRootCA)/;
-            if (preview === undefined) assert.match(call.name, isOfPattern, title);
-            else if (preview !== own) assert.equal(call.name, 'Identify', title);
-            const text = inspect(outcome, { depth: null, maxArrayLength: null });
-            for (const secret of [...ids, `${stack}_`, `private-to-${stack}'`])
-              assert.ok(!text.includes(secret), `${title}: ${text}`);
+          const answers = await answersOf(keyChannel, request, preview);
+          const title = `calls about ${stack}, in preview ${preview}`;
+          if (preview !== own) {
+            const expected = preview === undefined ? OF_NO_PREVIEW : ['Tokens.Identify'];
+            assert.deepEqual([...answers.keys()].toSorted(), expected, title);
           }
+          const leaks = [...answers].filter(([, text]) =>
+            hidden.some((each) => text.includes(each)),
+          );
+          assert.deepEqual(leaks, [], title);
         }
       }
       assert.deepEqual(outside(), before);
@@ -417,8 +440,6 @@ test('previews', async (t) => {
       await createToken(admin, { ...KEY, name: 'shop', stack: 'shop', allow: ['exec'] });
       using deployer = new Channel({ to: 'socket', path: await open('shop') });
       const [own, usual] = [await requestAbout('shop-pr-1'), await requestAbout('shop')];
-      const isDenied = (outcome: unknown) =>
-        outcome instanceof RpcError && outcome.code === DENIED.code;
       const differences: string[] = [];
       for (const call of CALLS) {
         const got = await outcomeOf(keyChannel, call, own.request, inPreview('shop-pr-1'));
@@ -436,7 +457,7 @@ test('previews', async (t) => {
       const lock = { stack, lockId: 'a', action: 'deploy' };
       await assert.rejects(admin.releases.LockStack(lock), /it is a preview/);
       const watch = key.watch.Watch(
-        { entries: [{ kind: 'service', action: 7 }] },
+        { entries: [{ kind: 'service', action: WatchActionKind.WATCH_ACTION_UPDATE }] },
         inPreview(stack),
       );
       const events = watch[Symbol.asyncIterator]();

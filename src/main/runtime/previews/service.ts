@@ -14,7 +14,7 @@ import { historyOf } from '../../workloads/releases/history.ts';
 import { servicesOf } from '../../workloads/releases/snapshot.ts';
 import type { NodeVolumes } from '../../workloads/volumes/node-volumes.ts';
 import { allTokens } from '../tokens/stored.ts';
-import { ordinaryParts, ordinaryText } from './ordinary.ts';
+import { ordinaryParts, ordinaryText } from '../tokens/ordinary-stacks.ts';
 
 export type PreviewsContext = {
   readonly store: Pick<Store, 'view' | 'update'>;

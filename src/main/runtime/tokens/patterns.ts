@@ -5,7 +5,7 @@ import { SERVICES } from '../../../shared/wire/gen/services.ts';
 import type { ApiToken } from '../../../shared/wire/gen/tokens.ts';
 import type { LocalCall } from '../../cluster/rpc/local-calls.ts';
 import type { View } from '../../cluster/store/view.ts';
-import { ordinaryParts, ordinaryText } from '../previews/ordinary.ts';
+import { ordinaryParts, ordinaryText } from './ordinary-stacks.ts';
 import { rule, type ScopedToken, type StackRule } from './stack-scope.ts';
 
 const { CA, Operations, Previews, Tokens, Variables, Volumes } = SERVICES;

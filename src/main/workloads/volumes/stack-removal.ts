@@ -18,7 +18,7 @@ import { realClock } from '../../cluster/rpc/cluster.ts';
 import type { CallContext } from '../../cluster/rpc/live-calls.ts';
 import type { View } from '../../cluster/store/view.ts';
 import { removeUnused, unusedImagesOf } from '../images/retention.ts';
-import { finishRemoval } from '../previews/removal.ts';
+import { finishRemoval } from './preview-removal.ts';
 import { isPreview } from '../previews/stored.ts';
 import { backupStates } from './backup-state.ts';
 import { dropDeclarationsOf } from './declarations.ts';

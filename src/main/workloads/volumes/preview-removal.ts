@@ -3,10 +3,10 @@ import { ofStack } from '../../../shared/stack/labels.ts';
 import type { Transaction } from '../../cluster/store/transaction.ts';
 import { IMAGES, imageUsers } from '../images/stored.ts';
 import { releasesOf } from '../releases/stored.ts';
-import { serviceMounts } from '../volumes/mounts.ts';
-import type { NodeVolumes } from '../volumes/node-volumes.ts';
-import { volumePolicies, volumeRecords } from '../volumes/stored.ts';
-import { dropPreview } from './stored.ts';
+import { serviceMounts } from './mounts.ts';
+import type { NodeVolumes } from './node-volumes.ts';
+import { volumePolicies, volumeRecords } from './stored.ts';
+import { dropPreview } from '../previews/stored.ts';
 
 /**
  * Nodes fetch an image by its digest. So a preview's name for it can go while others use it, if it has another name:

@@ -10,7 +10,7 @@ import { liveLock } from '../../workloads/releases/locks.ts';
 import { RELEASE } from '../../workloads/releases/stored.ts';
 import { VARIABLES } from '../../workloads/variables/stored.ts';
 import { volumePolicies, volumeRecords } from '../../workloads/volumes/stored.ts';
-import { allTokens } from '../tokens/stored.ts';
+import { allTokens } from './stored.ts';
 
 const isName = (stack: string): boolean => !isPattern(stack);
 
