@@ -172,8 +172,6 @@ function NoServices({ view }: { readonly view: ServicesView }): VNode {
 function Lists({ view }: { readonly view: ServicesView }): VNode {
   const rows = Map.groupBy(view.services, ({ stack }) => stack);
   const previews = new Map(view.previews.map((each) => [each.stack, each]));
-  // A preview may have no services, after a failed deploy or removal.
-  const isWhole = view.services.length === view.serviceCount;
   const table = (label: string, first: string, stacks: readonly string[]) =>
     stacks.length > 0 && (
       <div class="card">
@@ -205,7 +203,7 @@ function Lists({ view }: { readonly view: ServicesView }): VNode {
       {table(
         'Previews',
         'Previews',
-        [...previews.keys()].filter((stack) => isWhole || rows.has(stack)),
+        [...rows.keys()].filter((stack) => previews.has(stack)),
       )}
     </>
   );

@@ -206,7 +206,7 @@ export type ServicesView = {
   readonly problemCount: number | null;
   /** By stack, then name. Services outside a stack come next, and those of previews last. */
   readonly services: readonly ServiceRow[];
-  /** All of them, or the single stack if it is one. The filter does not apply to them. */
+  /** Those of the listed services' stacks that are previews. */
   readonly previews: readonly PreviewRow[];
   readonly paging: Paging;
   /** Newest first: all of a single stack, and otherwise the one that each stack runs. Null while unknown. */

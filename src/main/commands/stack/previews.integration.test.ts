@@ -131,7 +131,7 @@ test('previews', async (t) => {
     );
     assert.deepEqual(
       previews.map(({ stack }) => stack),
-      ['shop-pr-1', 'shop-pr-2', 'shop-pr-3'],
+      ['shop-pr-1', 'shop-pr-2'],
     );
   });
 

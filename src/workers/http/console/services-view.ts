@@ -9,7 +9,7 @@ import {
   listOfStack,
   problemEntries,
 } from '../../../shared/model/monitoring/problem-entries.ts';
-import { CLUSTER_LABEL, DOCKER_LABEL, ofStack } from '../../../shared/stack/labels.ts';
+import { CLUSTER_LABEL, DOCKER_LABEL, ofStack, stackOf } from '../../../shared/stack/labels.ts';
 import type { Release } from '../../../shared/wire/gen/releases.ts';
 import type { GetUsageResponse } from '../../../shared/wire/gen/usage.ts';
 import { Application, releaseRow } from './application.ts';
@@ -70,6 +70,8 @@ export function servicesView(
         problems.follow(cluster),
       ]);
       application.refresh(cluster, page.services, stack);
+      // The view is not read again when only a preview's record changes, so it has no preview without services.
+      const stacks = new Set(page.services.map(stackOf));
       const serviceIds = page.services.map(({ id }) => id);
       const downIds = new Set(await downElsewhere(cluster, problems, serviceIds));
       const unordered = await serviceRows(cluster, page.services);
@@ -93,7 +95,7 @@ export function servicesView(
             return serviceRow(currentRow(context, row), used.get(id), application.of(row.service));
           }),
           previews: previews
-            .filter((each) => !stack || each.stack === stack)
+            .filter((each) => stacks.has(each.stack))
             .map((each) => ({ stack: each.stack, createdAt: timeOf(each.createdAt) })),
           releases: (releases && !stack ? runningOf(releases) : releases)?.map(releaseRow) ?? null,
           paging: { offset: page.offset, total: page.matching },
