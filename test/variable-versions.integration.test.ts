@@ -27,6 +27,7 @@ services: { web: { image: app, env_file: .env, deploy: { replicas: 0 } } }`,
   'previews.yaml': `
 x-skein: { variables: cluster, stacks: { shop-pr-*: {} } }
 services: { web: { image: app, env_file: .env, deploy: { replicas: 0 } } }`,
+  'listed.yaml': 'x-skein: { stacks: { shop-pr-*: {} } }\nservices: { web: { image: app } }',
   'plain.yaml': 'services: { web: { image: app, deploy: { replicas: 0 } } }',
   'first.env': `HOST=one\nPASSWORD='${PASSWORD}'`,
   'url.env': 'URL=db://${PASSWORD}@${HOST}',
@@ -144,9 +145,9 @@ test('[PRV13] programs of 0.7 refuse a pattern, and a preview and its key outlas
   }
 
   let manager = await start('old', 'a');
-  for (const line of uses('ci')) {
-    await assert.rejects(skein('old', line), /invalid|not a valid|unknown/);
+  for (const line of uses('ci').with(-1, `${DEPLOY} -c listed.yaml shop-pr-1`)) {
     await assert.rejects(skein('new', line), /cannot use previews: .*older version/);
+    await assert.rejects(skein('old', line), /valid stack name|stacks/);
   }
 
   await manager.stop();

@@ -233,21 +233,19 @@ export const DEPLOYER_RULES: ReadonlyMap<string, StackRule> = new Map([
 
   checked(Volumes.SetMode, (request, own) => {
     checkVolume(request, own);
-    const isAllowed = request.dryRun || own.isPreview || !endsInheritedBackups(own.view, request);
+    const isAllowed = request.dryRun || !endsInheritedBackups(own.view, request);
     refuse(own, unlessAllowed(isAllowed, `the backups of volume ${request.name}`));
   }),
   checked(Volumes.SetSettings, (request, own) => {
-    const { name, settings, parts } = request;
-    // A preview gets no backups, whatever it asks for.
-    const isHarmless = request.dryRun || own.isPreview;
+    const { name, settings, parts, dryRun } = request;
     if (name === stackPolicyName(own.token.stack)) {
-      const isAllowed = isHarmless || !changesBackups(own.view, request);
+      const isAllowed = dryRun || !changesBackups(own.view, request);
       refuse(own, unlessAllowed(isAllowed, `the backups of stack ${own.token.stack}`));
       return;
     }
     refuse(own, unlessAllowed(!isStackPolicyName(name), 'the settings of another stack'));
     checkVolume(request, own);
-    if (isHarmless || (parts.length > 0 && !parts.includes('backup'))) return;
+    if (dryRun || (parts.length > 0 && !parts.includes('backup'))) return;
     // A shorter retention deletes backups, which are what is left after a key was stolen.
     const before = settingsOf(own.view, volumeNamed(own.view, name))?.backup;
     refuse(
