@@ -74,7 +74,7 @@ jobs:
           NUMBER: ${{ github.event.number }}
         run: skein stack rm --volumes --yes "shop-pr-$NUMBER"
 
-  # A close can be missed, and a removal fails while one of the preview's servers is down.
+  # A close can be missed, and a removal fails while a server is down.
   sweep:
     if: github.event_name == 'schedule'
     runs-on: ubuntu-24.04

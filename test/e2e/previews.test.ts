@@ -120,11 +120,13 @@ async function otherCommands(reader: Reader): Promise<void> {
   const withKey = (line: string, prints: RegExp, more: Expected = {}): Promise<string> =>
     reader.type(line, { env: KEY, prints, ...more });
   await withKey('skein stack diff shop-pr-2', /Variables: 1 from the cluster/);
-  await withKey('skein run shop-pr-2_web -- wget -qO- http://web:8000/', /version pr2: order2/);
-  await withKey('skein run --build shop-pr-2_web -- cat /app/server.js', /version pr3/);
+  await withKey('skein run shop-pr-2_web -- wget -qO- http://web:8000/', /order2 sample/);
+  await commitVersion(reader, 'undeployed');
+  await withKey('skein run --build shop-pr-2_web -- cat /app/server.js', /version undeployed/);
   await withKey('cd /; skein logs shop-pr-2_web', /listening/, { waits: true });
   await withKey('cd /; skein stack ps shop-pr-2', /shop-pr-2_db\.1/);
   await withKey('cd /; skein rollback shop-pr-2', /^https:\/\/shop-pr-2\.preview\.test$/m);
+  await reader.type(curl(hostOf(2)), { prints: /^version timed0: order2 sample$/m });
   for (const line of ['deploy shop-staging', 'stack rm --volumes --yes shop', 'logs shop_web'])
     await withKey(`skein ${line}`, /token ci-previews|not found/, { code: 1 });
 }
@@ -169,8 +171,8 @@ async function crashAndLeak(reader: Reader): Promise<void> {
   const visits = visit();
   try {
     await reader.type(`${curl(hostOf(2), 'crash')} || true; ${curl(hostOf(3), 'leak')}`);
-    await reader.type('skein service ps --no-trunc shop-pr-3_web', {
-      prints: /memory/i,
+    await reader.type('skein problems --stack shop-pr-3 || true', {
+      prints: /out-of-memory.*shop-pr-3_web/,
       waits: true,
     });
     await reader.type('skein problems', { prints: /crashing.*shop-pr-2_web/, waits: true });
@@ -275,13 +277,13 @@ async function restore(reader: Reader): Promise<void> {
     "sed -i '/@203.0.113.2:/d; /@203.0.113.3:/d; s/@203.0.113.1:/@203.0.113.4:/' cluster.yaml",
   );
   const output = await reader.type('skein cluster apply --restore vault', { code: 1 });
-  for (const line of commandsIn(output)) await reader.type(line);
+  for (const line of commandsIn(output)) await reader.type(`skein ${line}`);
   const env = 'SKEIN_SOCKET=ssh://root@ci4';
   await reader.type('skein stack ls', { env, prints: /^shop-pr-3 /m, waits: true });
   await job(reader, 'remove', 3, { env: `${env} NUMBER=3` });
   await assertPreviews(reader, [], env);
   await job(reader, 'deploy', 3, { env: `${env} NUMBER=3` });
-  await reader.type(curl(hostOf(3), '', 4), { prints: /^version pr8: sample$/m });
+  await reader.type(curl(hostOf(3), '', 4), { prints: /: sample$/m });
 }
 
 const missing = missingCommands('git', 'curl', 'openssl');

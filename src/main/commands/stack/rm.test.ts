@@ -23,6 +23,7 @@ import { backupStates } from '../../workloads/volumes/backup-state.ts';
 import { volumeDeclarations } from '../../workloads/volumes/declarations.ts';
 import { bindRecords, serviceMountsRecords } from '../../workloads/volumes/node-data/stored.ts';
 import { updatePolicy, volumeDiscards, volumeRecords } from '../../workloads/volumes/stored.ts';
+import { until } from '../../../../test/support/until.ts';
 import { ready, run, useCluster } from '../testing/typed.ts';
 import { inPreview } from '../../../shared/client/previews.ts';
 import { isPreview } from '../../workloads/previews/stored.ts';
@@ -94,6 +95,8 @@ async function openLab(t: TestContext) {
   return {
     store,
     volumes: channel.service('Volumes'),
+    releases: channel.service('Releases'),
+    socket,
     faults,
     claim: (stack: string) => channel.service('Previews').ClaimPreview({ stack }),
     isPreview: (stack: string) => store.view((view) => isPreview(view, stack)),
@@ -409,6 +412,21 @@ test("[PRV6] a preview's written directories and pushed images go too, and its r
   await lab.store.update((tx) => tx.nodes.remove(W1.nodeId));
   await lab.rm('--volumes', '--yes', stack);
   assert.deepEqual([lab.onDisk(), lab.stored()], [[], ['shop_later']]);
+});
+
+test('[PRV6] --yes also deletes the volumes of the deploy that a removal has waited for', async (t) => {
+  const lab = await openLab(t);
+  const stack = 'shop-pr-1';
+  await lab.claim(stack);
+  const lock = { stack, lockId: 'deploy', action: 'deploy' };
+  await lab.releases.LockStack(lock, inPreview(stack));
+  const terminal = new FakeTerminal();
+  const removal = run('stack:rm', ['--volumes', '--yes', stack], terminal, lab.socket);
+  await until('the removal waits', 60_000, () => terminal.stderr.includes('is locked'));
+  await lab.volume(`${stack}_data`, stack, {});
+  await lab.releases.UnlockStack(lock);
+  await removal;
+  assert.deepEqual([lab.onDisk(), lab.isPreview(stack)], [[], false]);
 });
 
 test("[PRV6] a preview's record stays while it has other objects, and an image that only it names stays in use", async (t) => {

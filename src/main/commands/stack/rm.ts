@@ -31,7 +31,7 @@ export class StackRmCommand extends ClientCommand {
   static override description =
     'Stops each service before those in its depends_on, and waits until the tasks have ended. Named volumes stay on the nodes, as do anonymous volumes with the data of a Compose service. Other anonymous volumes are deleted, and so are the releases. ' +
     "With --volumes, the stack's own volumes are deleted too, with their standby copies and set-aside data. External volumes, volumes that other services use, " +
-    'bind-mounted directories, stored variables and backups stay. Only what the command lists is deleted. If a node that may have some of the data is down, the command fails and can be repeated.';
+    'bind-mounted directories, stored variables and backups stay. Only what the command lists is deleted, but --yes deletes all of a preview. If a node that may have some of the data is down, the command fails and can be repeated.';
   static override usage = 'stack rm [FLAGS] STACK...';
   static override examples = [
     '<%= config.bin %> <%= command.id %> shop',
@@ -99,8 +99,10 @@ export class StackRmCommand extends ClientCommand {
       if (flags.yes || plan.hasOnlySentFiles) this.terminal.err(`${consequence}\n`);
       else await confirm(flags, consequence);
     } else if (also !== '') this.terminal.err(`${singleLine(also)}\n`);
+    // A pull request can be closed during its first deploy, whose volumes the plan does not have yet.
+    const confirmed = flags.isPreview && flags.yes ? 'all' : plan.volumes;
     const { notes, left, wasFound } = await this.#interruptible((options) =>
-      removeStackWithData(cluster, stack, plan.volumes, options),
+      removeStackWithData(cluster, stack, confirmed, options),
     );
     for (const note of new Set(notes).difference(new Set(plan.notes))) this.#note(note);
     // A repeated command must succeed when a returning node has deleted the last copies.

@@ -45,15 +45,21 @@ export async function planDataRemoval(
   );
 }
 
-/** Also deletes these volumes, and the stack's built images and records. The rest may be gone already. */
+/**
+ * Also deletes these volumes, and the stack's built images and records. The rest may be gone already.
+ *
+ * @param confirmed with `all`, also the volumes of a deploy that still holds the lock
+ */
 export const removeStackWithData = (
   cluster: Cluster,
   stack: string,
-  volumes: readonly string[],
+  confirmed: readonly string[] | 'all',
   { onWarnings, ...options }: LockOptions & CheckOptions,
 ): Promise<RemoveStackDataResponse & { readonly wasFound: boolean }> =>
   withStackLock(cluster, { ...options, stack, action: 'removal' }, async (lock) => {
     const wasFound = await removeLocked(cluster, lock, { warn: onWarnings, deletesVolumes: true });
+    const volumes =
+      confirmed === 'all' ? (await planDataRemoval(cluster, stack)).volumes : confirmed;
     const response = await resuming(
       cluster,
       () => cluster.volumes.RemoveStackData({ stack, volumes }, { signal: lock.signal }),
