@@ -145,7 +145,7 @@ test('[PRV13] programs of 0.7 refuse a pattern, and a preview and its key outlas
   }
 
   let manager = await start('old', 'a');
-  for (const line of uses('ci').with(-1, `${DEPLOY} -c listed.yaml shop-pr-1`)) {
+  for (const line of uses('ci').with(2, `${DEPLOY} -c listed.yaml shop-pr-1`)) {
     await assert.rejects(skein('new', line), /cannot use previews: .*older version/);
     await assert.rejects(skein('old', line), /valid stack name|stacks/);
   }
