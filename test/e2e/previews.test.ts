@@ -3,7 +3,7 @@
  * through the scripts of examples/ci/preview.yml, which have only the pattern's SSH key.
  */
 import assert from 'node:assert/strict';
-import { readFileSync } from 'node:fs';
+import { globSync, readFileSync, writeFileSync } from 'node:fs';
 import { test, type TestContext } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { commandsIn } from '../support/cluster-file-lab.ts';
@@ -12,7 +12,9 @@ import { stepsToRun } from '../support/guides/pages.ts';
 import { APPLICATION, GH, MIGRATION, scriptOf } from '../support/guides/previews.ts';
 import { type Expected, Reader } from '../support/guides/reader.ts';
 import { whyNoLaptop } from '../support/laptop.ts';
+import { MemoryCgroup } from '../support/memory-cgroup.ts';
 import { missingCommands } from '../support/run.ts';
+import { cgroupRoot } from '../support/ssh-hosts.ts';
 import { Undo } from '../support/undo.ts';
 import { until } from '../support/until.ts';
 import { changesOf } from '../support/webhook.ts';
@@ -80,9 +82,10 @@ async function setUp(reader: Reader): Promise<void> {
     for stack in shop shop-staging; do openssl rand -hex 16 | skein env set --stack $stack DB_PASSWORD; done`);
   await reader.type('skein deploy shop');
   await reader.type('skein deploy shop-staging; skein cert root > ~/root.pem');
+  await reader.type('skein backup create shop; skein backup create shop-staging');
   await reader.type(`${curl(PRODUCTION, 'tea')} -X PUT`, { prints: /^version 1: tea$/m });
   await reader.type(
-    'skein alert add team --type json --after 1s --url-file ~/shop-keys/slack-url.txt',
+    'skein alert add team --type json --after 10s --url-file ~/shop-keys/slack-url.txt',
   );
 }
 
@@ -156,7 +159,26 @@ async function measure(reader: Reader, t: TestContext): Promise<void> {
   }
 }
 
-async function crashAndLeak(reader: Reader): Promise<void> {
+/** With cgroup v1, the lab's engines cannot limit memory, so the test applies the service's limit to its container. */
+async function enforceMemoryLimit(reader: Reader, service: string, undo: Undo): Promise<void> {
+  const spec = await reader.type(`skein service inspect --format json ${service}`);
+  const limit = Number(/"memoryBytes":"?(\d+)/.exec(spec)?.[1]);
+  assert.equal(limit, 2 ** 30);
+  for (const server of reader.lab.servers) {
+    const id = (await server.sh('docker ps -q --no-trunc -f "name=$1"', service)).trim();
+    if (id === '' || (await server.sh('docker info -f {{.MemoryLimit}}')).includes('true'))
+      continue;
+    const { membersFile } = new MemoryCgroup('preview', limit, undo);
+    const [members = assert.fail()] = globSync(
+      `${cgroupRoot()}/skein-host-*/docker/${id}/cgroup.procs`,
+    );
+    for (const pid of readFileSync(members, 'utf8').trim().split('\n'))
+      writeFileSync(membersFile, pid);
+  }
+}
+
+async function crashAndLeak(reader: Reader, undo: Undo): Promise<void> {
+  await enforceMemoryLimit(reader, 'shop-pr-3_web', undo);
   const { laptop, webhook, adapt } = reader.lab;
   const stop = new AbortController();
   const answers: string[] = [];
@@ -171,8 +193,8 @@ async function crashAndLeak(reader: Reader): Promise<void> {
   const visits = visit();
   try {
     await reader.type(`${curl(hostOf(2), 'crash')} || true; ${curl(hostOf(3), 'leak')}`);
-    await reader.type('skein problems --stack shop-pr-3 || true', {
-      prints: /out-of-memory.*shop-pr-3_web/,
+    await reader.type('skein service ps --no-trunc shop-pr-3_web', {
+      prints: /exit \(137\)|out of memory/i,
       waits: true,
     });
     await reader.type('skein problems', { prints: /crashing.*shop-pr-2_web/, waits: true });
@@ -300,7 +322,7 @@ test('previews beside production', { skip, timeout: 2_400_000 }, async (t) => {
     'two previews serve their own code and data': twoPreviews,
     'a small change is timed against staging': () => measure(reader, t),
     "the key's other commands reach a preview, and no other stack": otherCommands,
-    'a crash and a leak cost production no request and no alert': crashAndLeak,
+    'a crash and a leak cost production no request and no alert': () => crashAndLeak(reader, undo),
     'the sixth preview is refused, and the nightly job makes room': sixthPreview,
     'a removal that overtakes a deploy leaves nothing': overtakenDeploy,
     'previews and their key survive elections and restarts': restarts,

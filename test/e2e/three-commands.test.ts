@@ -74,6 +74,7 @@ services:
     command: [node, -e, "http.createServer((_, r) => r.end()).listen(80)"]
     stop_grace_period: 0s
     volumes: [data:/data]
+    deploy: { update_config: { monitor: 1s } }
     x-skein: { routes: [{ host: "\${COMPOSE_PROJECT_NAME}.preview.test", port: 80 }] }
 `;
 
