@@ -299,7 +299,8 @@ async function restore(reader: Reader): Promise<void> {
     "sed -i '/@203.0.113.2:/d; /@203.0.113.3:/d; s/@203.0.113.1:/@203.0.113.4:/' cluster.yaml",
   );
   const output = await reader.type('skein cluster apply --restore vault', { code: 1 });
-  for (const line of commandsIn(output)) await reader.type(`skein ${line}`);
+  const [, steps = assert.fail(output)] = output.split('Left to you');
+  for (const line of commandsIn(steps)) await reader.type(`skein ${line}`);
   const env = 'SKEIN_SOCKET=ssh://root@ci4';
   await reader.type('skein stack ls', { env, prints: /^shop-pr-3 /m, waits: true });
   await job(reader, 'remove', 3, { env: `${env} NUMBER=3` });

@@ -1,4 +1,4 @@
-/** Leaves previews out of what a patch, a drain and `doctor` examine, so that they hold nothing up (PRV22). */
+/** Leaves previews out of what a patch, a drain, a recovery and `doctor` examine, so that they hold nothing up (PRV22). */
 import type { Cluster } from '../../shared/client/cluster.ts';
 import { listPreviews } from '../../shared/client/previews.ts';
 import { stackOf } from '../../shared/stack/labels.ts';

@@ -274,6 +274,19 @@ describe('commands for recovery', () => {
     assert.equal(await restored({ data: lost, wal: OF_DB }, '--lost', '--separately'), 'data2');
   });
 
+  test("[PRV22] a preview's lost volume fails neither --lost nor the retirement of its node", async () => {
+    const stack = 'shop-pr-1';
+    await withCluster(socket.path, ({ previews }) => previews.ClaimPreview({ stack }));
+    const cache = { home: DOWN, stack, mode: VolumeMode.FOLLOW };
+    await addRecords(socket, { cache });
+    const { stderr } = await run('backup:restore', ['--lost', '--yes']);
+    assert.match(stderr, /volume cache is a preview's/);
+    await addRecords(socket, { other: { ...cache, stack: 'shop' } });
+    const node = socket.store.view((view) => view.nodes.get(DOWN.nodeId)) ?? assert.fail();
+    const stranded = await withCluster(socket.path, (cluster) => strandedData(cluster, node, true));
+    assert.deepEqual(stranded, ['volume other would stay on it; start the node']);
+  });
+
   test('[BAK21] --lost restores a volume that was left behind, unless its data can be reached', async () => {
     const left = { mode: VolumeMode.LOOSE, leftBehind: true };
     assert.equal(await restored({ data: { ...left, formerHomes: [DOWN] } }, '--lost'), 'data2');

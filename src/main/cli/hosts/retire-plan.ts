@@ -16,6 +16,7 @@ import { VolumeMode, VolumeRecordState } from '../../../shared/wire/gen/volume_r
 import { type NamedVolume, NamedVolumeStatus } from '../../../shared/wire/gen/volumes.ts';
 import { CommandError } from '../command-error.ts';
 import { checkDrain } from '../volume/drain.ts';
+import { readOrdinary } from '../without-previews.ts';
 import { isUnavailable } from '../../../shared/model/data/volume-status.ts';
 import { restoreAdvice } from '../../../shared/model/data/restore-advice.ts';
 
@@ -61,14 +62,16 @@ const needsCopyOn = (volume: NamedVolume, { id }: Node): boolean =>
   completeCopiesOf(volume.record).some(({ place }) => place?.nodeId === id);
 
 async function strandedFiles(
-  { control }: Cluster,
+  cluster: Cluster,
   serviceData: readonly ServiceData[],
   node: Node,
 ): Promise<readonly string[]> {
-  const { services } = await control.ListServices({});
+  const { services } = await cluster.control.ListServices({});
+  const ordinary = await readOrdinary(cluster);
   return serviceData.flatMap(({ service, stateFiles }) => {
-    const spec = services.find((each) => each.spec.annotations.name === service)?.spec;
-    const files = spec === undefined ? [] : keptVersionsOf(spec.task);
+    const found = services.find((each) => each.spec.annotations.name === service);
+    if (found !== undefined && !ordinary.service(found)) return [];
+    const files = found === undefined ? [] : keptVersionsOf(found.spec.task);
     return stateFiles
       .filter(({ nodeIds }) => nodeIds.includes(node.id))
       .map(({ path }) => {
@@ -81,7 +84,7 @@ async function strandedFiles(
 }
 
 /**
- * The data that would leave the cluster with the node, each with the fix.
+ * The data that would leave the cluster with the node, each with the fix. That of previews is expendable.
  *
  * @param willDrain whether a drain is still to move the volumes in mode follow
  */
@@ -109,10 +112,12 @@ export async function strandedData(
             : [`use ${restoreAdvice(record, listed.volumes).text}`]),
         ].join(', or ')
       : `let it move with "${skeinCommand('volume', 'update', '--mode', 'follow', name)}"`;
-  const volumes = listed.volumes
+  const ordinary = await readOrdinary(cluster);
+  const wanted = listed.volumes.filter(ordinary.volume);
+  const volumes = wanted
     .filter((volume) => isHeldBy(volume, node) && !(moves && volume.mode === VolumeMode.FOLLOW))
     .map((volume) => `volume ${volume.name} would stay on it; ${fix(volume)}`);
-  const pooled = listed.volumes
+  const pooled = wanted
     .filter(
       ({ status, nodeIds }) => status === NamedVolumeStatus.POOL_FAULT && nodeIds.includes(node.id),
     )

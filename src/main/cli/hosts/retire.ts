@@ -14,6 +14,7 @@ import type { Terminal } from '../terminal/terminal.ts';
 import { drain } from '../volume/drain.ts';
 import { VolumeWatch } from '../volume/follow.ts';
 import { waitForServices } from '../rollout/wait.ts';
+import { readOrdinary } from '../without-previews.ts';
 import type { Locator } from './locate.ts';
 import { retireRefusal, strandedData } from './retire-plan.ts';
 import { deleteUfwRules } from './ufw-rules.ts';
@@ -32,10 +33,11 @@ export type Retirement = {
 };
 
 /** The replicated services with a task on the node, or with one that an earlier run's drain left without a node. */
-async function displacedServices({ control }: Cluster, nodeId: string) {
-  const [{ tasks }, { services }] = await Promise.all([
-    control.ListTasks({}),
-    control.ListServices({}),
+async function displacedServices(cluster: Cluster, nodeId: string) {
+  const [{ tasks }, { services }, ordinary] = await Promise.all([
+    cluster.control.ListTasks({}),
+    cluster.control.ListServices({}),
+    readOrdinary(cluster),
   ]);
   const wasHere = new Set(tasks.flatMap((task) => (task.nodeId === nodeId ? task.serviceId : [])));
   const ids = new Set(
@@ -48,6 +50,7 @@ async function displacedServices({ control }: Cluster, nodeId: string) {
       .map(({ serviceId }) => serviceId),
   );
   return services
+    .filter(ordinary.service)
     .filter(({ id, spec }) => ids.has(id) && spec.mode?.case === 'replicated')
     .map(({ id, spec }) => ({ id, name: spec.annotations.name, acceptsRollback: true }));
 }
