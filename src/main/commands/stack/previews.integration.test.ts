@@ -56,11 +56,8 @@ test('previews', async (t) => {
   const admin = through(socket);
   const hosts = ['*.preview.test'];
   await createToken(cluster, { name: 'ci', role: 'deployer', stack: 'shop-pr-*', hosts });
-  const opened = await channel
-    .service('TokenSockets')
-    .Open({ name: 'ci' })
-    [Symbol.asyncIterator]()
-    .next();
+  const sockets = channel.service('TokenSockets').Open({ name: 'ci' });
+  const opened = await sockets[Symbol.asyncIterator]().next();
   const key = through(opened.done === true ? assert.fail() : opened.value.path);
   const variablesOf = async (name: string): Promise<readonly string[]> =>
     containerOf((await findService(cluster.control, name)).spec).env;

@@ -43,6 +43,14 @@ async function readLosses(cluster: Cluster, hosts: Hosts, services: Iterable<rea
   return losses;
 }
 
+function servingByService(tasks: readonly Task[], nodes: readonly Node[]): Map<string, Task[]> {
+  const nodesById = new Map(nodes.map((node) => [node.id, node]));
+  const serving = tasks.filter(
+    (task) => nodesById.has(task.nodeId) && isServing(task, nodesById.get(task.nodeId)),
+  );
+  return Map.groupBy(serving, ({ serviceId }) => serviceId);
+}
+
 export async function readFacts(cluster: Cluster) {
   // A Docker Engine as leader has no backup targets or drills to examine.
   await requireFeature(cluster, 'drills');
@@ -84,11 +92,7 @@ export async function readFacts(cluster: Cluster) {
   ]);
   const repeating = await readRepeating(control, services);
   const hosts = new Hosts(nodes);
-  const nodesById = new Map(nodes.map((node) => [node.id, node]));
-  const running = tasks
-    .filter(isOrdinary.task)
-    .filter((task) => nodesById.has(task.nodeId) && isServing(task, nodesById.get(task.nodeId)));
-  const byService = Map.groupBy(running, ({ serviceId }) => serviceId);
+  const byService = servingByService(tasks.filter(isOrdinary.task), nodes);
   const losses = await readLosses(cluster, hosts, [
     ...byService.values().map((own) => own.map(({ nodeId }) => nodeId)),
     ...services.filter(({ spec }) => scheduleOf(spec)).map((job) => nodesOfJob(nodes, job)),
