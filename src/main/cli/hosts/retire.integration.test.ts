@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
+import { LABELS } from '../../../shared/model/labels/table.ts';
 import { timestampOf } from '../../../shared/model/time.ts';
 import { Node, Service, Task } from '../../../shared/wire/gen/objects.ts';
 import { NodeStatusState, TaskState } from '../../../shared/wire/gen/types.ts';
@@ -75,6 +76,23 @@ test('[RET1] a node with a task that fits nowhere else is not drained', async ()
     socket.store.view((view) => view.nodes.get('h1')?.spec.availability),
     node.spec.availability,
   );
+});
+
+test('[RET1] the only node of a scheduled job is not retired between its runs', async () => {
+  const node = Node.create({ id: 'h1', description: { hostname: 'h1' }, status: ready });
+  const job = Service.create({
+    id: 'nightly',
+    spec: {
+      annotations: { name: 'nightly', labels: { [LABELS.schedule.key]: '0 3 * * *' } },
+      mode: { case: 'replicatedJob', value: { maxConcurrent: 1n, totalCompletions: 1n } },
+      task: { placement: { constraints: ['node.hostname==h1'] } },
+    },
+  });
+  await socket.store.update((tx) => {
+    tx.nodes.create(node);
+    tx.services.create(job);
+  });
+  await fails('node:retire', ['h1', '--yes', '--no-uninstall'], /nightly .*hostname==h1.*--force/);
 });
 
 test('[UPG1] a recorded host that does not respond is not reported as unknown', async (t) => {

@@ -66,6 +66,11 @@ test('nodes that fit but take no tasks are named with their state', () => {
   assert.equal(cause([manager, node('w')], {})[0], 'no-suitable-node', 'another node fits');
 });
 
+test('the drain of an unfinished patch is ended by the patch', () => {
+  const spec = { ...DRAINED.spec, annotations: { labels: { 'com.skein.patching': 'then' } } };
+  assert.equal(cause([node('a', { spec })], {})[2], 'skein cluster patch');
+});
+
 test('a command names a node by ID if its host name is ambiguous or looks like a flag', () => {
   const twins = [node('a', DRAINED), node('a', { id: 'other', ...DOWN })];
   assert.match(cause(twins, {})[2] ?? '', / id-a$/);

@@ -10,6 +10,7 @@ import {
   NODE_LABEL_PREFIX,
   parseConstraints,
 } from '../../model/placement/constraints.ts';
+import { LABELS } from '../../model/labels/table.ts';
 import { FREE_SPACE_ADVICE, hasFullDisk } from '../../model/nodes/disk-space.ts';
 import { engineOutageOf } from '../../model/nodes/engine-outage.ts';
 import { ARCHIVES_CONSTRAINT } from '../../model/data/sent-archives.ts';
@@ -156,10 +157,12 @@ function unavailable(fitting: readonly Node[], all: readonly Node[]): PlacementC
     fitting.length === 1
       ? `the only eligible node, ${nodeName(node)}, is ${first.outage}`
       : `of the eligible nodes, ${states.join('; ')}`;
-  const command =
-    first.outage === 'down'
-      ? skeinCommand('node', 'ls')
+  const activate =
+    // The patch tests the server before it ends its drain.
+    LABELS.patching.key in node.spec.annotations.labels
+      ? skeinCommand('cluster', 'patch')
       : skeinCommand('node', 'update', '--availability', 'active', referenceTo(node, all));
+  const command = first.outage === 'down' ? skeinCommand('node', 'ls') : activate;
   return { code: `node-${first.outage}`, detail, command };
 }
 
