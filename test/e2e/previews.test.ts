@@ -208,12 +208,14 @@ async function crashAndLeak(reader: Reader, undo: Undo): Promise<void> {
   assert.deepEqual(webhook.messages('/team').flatMap(changesOf), []);
 }
 
-/** A failed deploy leaves a preview without services, which counts too. */
+/** Refused files take no place. A failed build leaves a preview without services, which counts. */
 async function sixthPreview(reader: Reader): Promise<void> {
   await reader.type("sed -i 's/^  web:$/&\\n    ports: [8000:8000]/' compose.yaml");
-  for (const number of [4, 5, 6])
-    await job(reader, 'deploy', number, { code: 1, prints: /ports: !reset/ });
-  await reader.type('git checkout compose.yaml');
+  await job(reader, 'deploy', 4, { code: 1, prints: /ports: !reset/ });
+  await assertPreviews(reader, [2, 3]);
+  await reader.type("git checkout compose.yaml; echo 'COPY missing /' >> Dockerfile");
+  for (const number of [4, 5, 6]) await job(reader, 'deploy', number, { code: 1 });
+  await reader.type('git checkout Dockerfile');
   await job(reader, 'deploy', 7, {
     code: 1,
     prints: /shop-pr-2, shop-pr-3, shop-pr-4, shop-pr-5(?:,| and) shop-pr-6/,

@@ -9,6 +9,11 @@ import { stackNameProblem } from './stack-names.ts';
 /** The number of previews that a pattern may have, unless its token sets another. */
 export const PREVIEWS_DEFAULT_MAX = 5;
 
+/** For a preview whose files give a volume, network, secret or config a fixed name, or declare it as external. */
+export const OWN_OBJECTS_ADVICE =
+  'A preview needs its own volumes, networks, secrets and configs. In the previews\' Compose file, write "name: !reset null" and ' +
+  '"external: !reset null" in the top-level entry, and give a secret or config a "file" or "environment"';
+
 const NAME = /^(?<prefix>(?:[a-z0-9]+-)+)[a-z0-9]+$/;
 
 /** Whether the text is meant as a pattern. It may still be an invalid one. */

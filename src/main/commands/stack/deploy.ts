@@ -6,7 +6,6 @@ import { commitText } from '../../../shared/client/deploy/releases.ts';
 import { resuming } from '../../../shared/client/deploy/apply/resume.ts';
 import { limitedTo } from '../../../shared/client/deploy/plan/selection.ts';
 import { requireFeature } from '../../../shared/client/features.ts';
-import { claimPreview } from '../../../shared/client/previews.ts';
 import { whyOf } from '../../../shared/kit/why.ts';
 import type { Release } from '../../../shared/wire/gen/releases.ts';
 import { stackArgument } from '../../cli/flags/arguments.ts';
@@ -25,6 +24,7 @@ import {
   reportFailedDeploy,
 } from '../../cli/deploy/failed-deploy.ts';
 import { argumentDangers, recordedArguments } from '../../cli/deploy/build-arguments.ts';
+import { claimIfAccepted } from '../../cli/deploy/first-preview.ts';
 import { withInterruptibleLock } from '../../cli/deploy/interruptible-lock.ts';
 import { makeOrdinary } from '../../cli/deploy/ordinary.ts';
 import { planOf } from '../../cli/present/plan.ts';
@@ -143,10 +143,14 @@ export class StackDeployCommand extends ClientCommand {
         return reportDangers(plan, flags, terminal);
       }
       if (written.listedBy === 'pattern')
-        await resuming(cluster, () => claimPreview(cluster, stack), {
-          ...options,
-          isFirstCall: true,
-        });
+        await resuming(
+          cluster,
+          () => claimIfAccepted(cluster, { ...written, services }, planFlags, terminal),
+          {
+            ...options,
+            isFirstCall: true,
+          },
+        );
       // The lock covers the build, or a slow build could replace the code of a later deploy.
       return withInterruptibleLock(
         cluster,

@@ -80,6 +80,7 @@ test('previews', async (t) => {
         await assert.rejects(skein('stack:diff', 'shop-pr-1'), /ports: !reset \[\]/);
         await write('preview.yaml', previewFile(PORTS));
         await assert.rejects(skein('deploy', '--dry-run shop-pr-1'), /routes: !override/);
+        await assert.rejects(skein('deploy', 'shop-pr-7'), /routes: !override/);
         await write('preview.yaml', previewFile(PORTS, ROUTES));
         assert.match(
           (await skein('stack:diff', 'shop-pr-1')).stdout,
@@ -89,6 +90,51 @@ test('previews', async (t) => {
       assert.equal((await admin('stack:ls', '-q')).stdout, 'shop\n');
     },
   );
+
+  await t.test("[PRV10] the advice for another stack's objects ends the refusal", async () => {
+    const service = previewFile(PORTS, ROUTES, 'volumes: [data:/data]', 'secrets: [pw]');
+    const source = 'environment: PASSWORD';
+    const own = { volumes: 'data: {}', networks: 'default: {}', secrets: `pw: { ${source} }` };
+    const fileWith = (entries: Partial<typeof own>): string =>
+      Object.entries({ ...own, ...entries })
+        .map(([kind, entry]) => `${kind}: { ${entry} }\n`)
+        .join('');
+    const reset = 'name: !reset null, external: !reset null';
+    const fixed = await write(
+      'fixed.yaml',
+      fileWith({
+        volumes: `data: { ${reset} }`,
+        networks: `default: { ${reset} }`,
+        secrets: `pw: { ${reset}, ${source} }`,
+      }),
+    );
+    for (const entries of [
+      { volumes: 'data: { name: shop_data }' },
+      { volumes: 'data: { name: shop_data, external: true }' },
+      { networks: 'default: { name: shop_default }' },
+      { networks: 'default: { name: shop_default, external: true }' },
+      { secrets: `pw: { name: shop_pw, ${source} }` },
+      { secrets: 'pw: { name: shop_pw, external: true }' },
+    ]) {
+      await write('preview.yaml', `${service}\n${fileWith(entries)}`);
+      for (const skein of [admin, key])
+        await assert.rejects(
+          skein('deploy', 'shop-pr-7'),
+          /shop_[^]*"name: !reset null" and "external/,
+        );
+      await key('deploy', `--dry-run shop-pr-7 -c compose.yaml -c ${fixed}`);
+    }
+    assert.equal((await admin('stack:ls', '-q')).stdout, 'shop\n');
+    await write('preview.yaml', previewFile(PORTS, ROUTES));
+  });
+
+  await t.test('a new preview that builds gets as far as its build', async () => {
+    await write('preview.yaml', previewFile(PORTS, ROUTES, 'build: missing', 'pull_policy: build'));
+    await assert.rejects(key('deploy', 'shop-pr-7'));
+    assert.equal((await key('stack:ls', '-q')).stdout, 'shop-pr-7\n');
+    await key('stack:rm', '--volumes --yes shop-pr-7');
+    await write('preview.yaml', previewFile(PORTS, ROUTES));
+  });
 
   await t.test("a deploy's result is the URL, and it has the pattern's variables", async () => {
     for (const [skein, stack] of [
@@ -147,7 +193,10 @@ test('previews', async (t) => {
     assert.match((await key('service:inspect', 'shop-pr-2_web')).stdout, /user: other/);
     await key('logs', 'shop-pr-2_web');
     await key('logs', '--stack=shop-pr-2');
-    await assert.rejects(key('stack:rm', '--volumes --yes shop'), /limited to the previews/);
+    await assert.rejects(
+      key('stack:rm', '--volumes --yes shop'),
+      /limited to the previews shop-pr-\*, and the command names none of them$/,
+    );
     const { stderr } = await key('stack:rm', '--volumes --yes shop-pr-2 shop-pr-3 shop-pr-4');
     assert.equal(
       stderr,

@@ -57,7 +57,7 @@ export function patternRefusal(
   const limit = `it is limited to the previews ${stack}`;
   if (named === undefined) {
     if (OF_NO_PREVIEW.has(path)) return undefined;
-    return `${limit}, and the command names none of them. Name one, with a version of Skein that has previews`;
+    return `${limit}, and the command names none of them`;
   }
   if (!matchesPattern(stack, named)) return limit;
   const parts = ordinaryParts(view, named, nowMs);

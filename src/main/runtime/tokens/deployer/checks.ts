@@ -5,6 +5,7 @@ import { MOUNT_LABELS } from '../../../../shared/model/data/mount-labels.ts';
 import { MTU_OPTION } from '../../../../shared/model/networks/network-mtu.ts';
 import { hasRuntime } from '../../../../shared/model/nodes/node-fit.ts';
 import { RUNTIME_LABEL } from '../../../../shared/model/nodes/plugins.ts';
+import { OWN_OBJECTS_ADVICE } from '../../../../shared/model/previews.ts';
 import { Code, RpcError } from '../../../../shared/rpc/errors.ts';
 import { secretPrefixOf } from '../../../../shared/stack/labels.ts';
 import {
@@ -13,7 +14,7 @@ import {
   type SecretSpec,
   type ServiceSpec,
 } from '../../../../shared/wire/gen/specs.ts';
-import { type Finding, unlessAllowed } from './finding.ts';
+import { type Finding, unlessAllowed, unlessOwn } from './finding.ts';
 import { labelFindings } from './labels.ts';
 import type { Ownership } from './ownership.ts';
 import { checkQuota } from './quota.ts';
@@ -31,6 +32,14 @@ function fixText(findings: readonly Finding[]): string {
     : 'remove the setting with "KEY: !reset null", or replace it with "KEY: !override VALUE"';
 }
 
+function adviceFor(findings: readonly Finding[]): string {
+  const settings = findings.filter(({ isShared }) => isShared !== true);
+  return [
+    ...(settings.length > 0 ? [`In the previews' Compose file, ${fixText(settings)}`] : []),
+    ...(settings.length < findings.length ? [OWN_OBJECTS_ADVICE] : []),
+  ].join('. ');
+}
+
 /** @throws RpcError PermissionDenied if there are any */
 export function refuse({ token, isPreview }: Ownership, findings: readonly Finding[]): void {
   if (findings.length === 0) return;
@@ -43,7 +52,7 @@ export function refuse({ token, isPreview }: Ownership, findings: readonly Findi
   throw new RpcError(
     Code.PERMISSION_DENIED,
     isPreview
-      ? `preview ${token.stack} may not have ${list}. In the previews' Compose file, ${fixText(findings)}`
+      ? `preview ${token.stack} may not have ${list}. ${adviceFor(findings)}`
       : `token ${token.name} is limited to stack ${token.stack}, and may not add or change ${list}; an admin must deploy this once`,
   );
 }
@@ -107,7 +116,7 @@ export function checkNetwork(own: Ownership, spec: NetworkSpec): void {
     (ipam?.configs.length ?? 0) > 0 || (ipam?.driver?.name || 'default') !== 'default';
   refuse(own, [
     ...inStack(own, spec),
-    ...unlessAllowed(own.hasName(annotations.name), `the name ${annotations.name}`),
+    ...unlessOwn(own.hasName(annotations.name), `the name ${annotations.name}`),
     ...labelFindings('network', annotations.labels, own.token.stack),
     ...unlessAllowed(['', 'overlay'].includes(driver), `the network driver ${driver}`),
     ...Object.keys({ ...options, ...ipam?.driver?.options }).flatMap((key) =>
@@ -147,7 +156,7 @@ export function checkNewPayload(
   const isOwn =
     own.hasName(name) || name.startsWith(secretPrefixOf(own.token.stack)) || isVersion();
   refuse(own, [
-    ...unlessAllowed(isOwn, `the name ${name}`),
+    ...unlessOwn(isOwn, `the name ${name}`),
     ...unlessAllowed(!('driver' in spec) || spec.driver === undefined, 'a secret driver'),
   ]);
   checkQuota(own, spec);

@@ -8,6 +8,8 @@ export type Finding = {
   readonly value?: unknown;
   /** What ends it in a preview's Compose file, such as `ports: !reset []`. */
   readonly fix?: string;
+  /** It is about the name of a volume, network, secret or config, which only its top-level entry can change. */
+  readonly isShared?: boolean;
 };
 
 export type Checking = {
@@ -22,6 +24,9 @@ export const unlessAllowed = (
   text: string,
   value?: unknown,
 ): readonly Finding[] => (isAllowed ? [] : [{ text, value }]);
+
+export const unlessOwn = (isOwn: boolean, text: string, value?: unknown): readonly Finding[] =>
+  isOwn ? [] : [{ text, value, isShared: true }];
 
 /** Access to a host was given for the nodes that the service's constraints select. */
 export const hostAccess = (

@@ -33,7 +33,7 @@ import {
   checkService,
   refuse,
 } from './checks.ts';
-import { unlessAllowed } from './finding.ts';
+import { unlessAllowed, unlessOwn } from './finding.ts';
 import { type Ownership, repositoryOf } from './ownership.ts';
 import { checkQuota } from './quota.ts';
 import { restoredBy } from './restoring.ts';
@@ -132,7 +132,7 @@ function checkVolume(
   const isMounted = own.services.some(({ spec }) =>
     mountsOf(spec.task).some(({ source }) => source === name),
   );
-  refuse(own, unlessAllowed((dryRun && isMounted) || own.hasVolume(name), `the volume ${name}`));
+  refuse(own, unlessOwn((dryRun && isMounted) || own.hasVolume(name), `the volume ${name}`));
 }
 
 const { Control, ImageBlobs, Images, Operator, Registries, Tokens, Volumes } = SERVICES;
@@ -160,7 +160,7 @@ export const DEPLOYER_RULES: ReadonlyMap<string, StackRule> = new Map([
     request: ({ stack }, scope) => ({ stack: scope.only(stack) }),
   }),
   checked(SERVICES.Consequences.GetSentPreview, ({ volume }, own) =>
-    refuse(own, unlessAllowed(own.hasVolume(volume), `the volume ${volume}`)),
+    refuse(own, unlessOwn(own.hasVolume(volume), `the volume ${volume}`)),
   ),
   checked(Control.CreateService, ({ spec }, own) => ({
     spec: checkWrite(own, required(spec, 'the service spec')),

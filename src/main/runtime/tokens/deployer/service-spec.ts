@@ -15,7 +15,14 @@ import {
   type Resources,
 } from '../../../../shared/wire/gen/types.ts';
 import { portFindings } from './addresses.ts';
-import { type Checking, type Finding, hostAccess, unlessAllowed, withFix } from './finding.ts';
+import {
+  type Checking,
+  type Finding,
+  hostAccess,
+  unlessAllowed,
+  unlessOwn,
+  withFix,
+} from './finding.ts';
 import { containerLabelFindings, labelFindings, serviceLabelFindings } from './labels.ts';
 
 type Check<T> = (value: T, checking: Checking) => readonly Finding[];
@@ -56,8 +63,12 @@ function reference(
   value?: unknown,
 ): readonly Finding[] {
   const object = own.object(kind, id);
-  const text = `the ${kind} ${object?.spec.annotations.name ?? id}`;
-  return unlessAllowed(object === undefined ? isPlanned : own.has(object), text, value);
+  const name = object?.spec.annotations.name ?? id;
+  const text = `the ${kind} ${name}`;
+  const isOwn = object === undefined ? isPlanned : own.has(object);
+  return kind === 'network' && name === 'host'
+    ? withFix('network_mode: !reset null', unlessAllowed(isOwn, text, value))
+    : unlessOwn(isOwn, text, value);
 }
 
 const attachment: Check<NetworkAttachmentConfig> = (config, checking) => {
@@ -100,9 +111,9 @@ const mount: Check<Mount> = (value, { own, spec }) => {
   }
   // The removal of a preview would leave an external volume behind.
   const isExternal = source !== '' && own.isPreview && declaringStackOf(value) === undefined;
-  if (isExternal) return [{ text: `the external volume ${source}` }];
+  if (isExternal) return [{ text: `the external volume ${source}`, isShared: true }];
   return [
-    ...unlessAllowed(source === '' || own.hasVolume(source), `the volume ${source}`, kept),
+    ...unlessOwn(source === '' || own.hasVolume(source), `the volume ${source}`, kept),
     ...labelFindings('volume', volumeOptions?.labels ?? {}, own.token.stack),
   ];
 };
@@ -116,14 +127,8 @@ const container = fields<ContainerSpec>({
   image: (image, { own }) => unlessAllowed(own.mayRun(image), `the image ${image}`),
   labels: containerLabelFindings,
   mounts: fixedBy('volumes: !override [...]', each(mount)),
-  secrets: fixedBy(
-    'secrets: !override [...]',
-    each(({ secretId }, checking) => reference('secret', secretId, checking)),
-  ),
-  configs: fixedBy(
-    'configs: !override [...]',
-    each(({ configId }, checking) => reference('config', configId, checking)),
-  ),
+  secrets: each(({ secretId }, checking) => reference('secret', secretId, checking)),
+  configs: each(({ configId }, checking) => reference('config', configId, checking)),
   privileges: fixedBy(
     'security_opt: !reset []',
     fields<Privileges>({
