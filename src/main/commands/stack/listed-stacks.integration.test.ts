@@ -25,9 +25,22 @@ const DB = 'image: "db:${TAG}", environment: ["STACK=${COMPOSE_PROJECT_NAME}"]';
 const composeFile = ({ stacks = STACKS, db = DB, more = '' } = {}): string =>
   `name: shop\nx-skein:\n  stacks: ${stacks}\nservices: { db: { ${db} } }\nvolumes: { data: {} }\n${more}`;
 
-function inShell(name: string, value: string): Disposable {
-  process.env[name] = value;
-  return { [Symbol.dispose]: () => void Reflect.deleteProperty(process.env, name) };
+function inShell(name: string, value: string | undefined): Disposable {
+  const set = (to: string | undefined): void => {
+    if (to === undefined) Reflect.deleteProperty(process.env, name);
+    else process.env[name] = to;
+  };
+  const before = process.env[name];
+  set(value);
+  return { [Symbol.dispose]: () => set(before) };
+}
+
+/** The test runner chooses a context. Without that, the contexts of this machine's user must stay out of reach. */
+function withoutContext(configHome: string): Disposable {
+  const shell = new DisposableStack();
+  shell.use(inShell('SKEIN_CONTEXT', undefined));
+  shell.use(inShell('XDG_CONFIG_HOME', configHome));
+  return shell;
 }
 
 const choose = (stack: string): Disposable => inShell('COMPOSE_PROJECT_NAME', stack);
@@ -208,9 +221,11 @@ test('[MNG237] a broken default file stops other files only if it may have the l
 });
 
 test("[MNG234] doctor --production reads the cluster of the shell's stack", async (t) => {
-  const { write } = await enter(t);
+  const { write, path } = await enter(t);
   await write('staging.yaml', 'x-skein: { context: no-such-context }');
-  using _ = choose('shop-staging');
+  using shell = new DisposableStack();
+  shell.use(withoutContext(path));
+  shell.use(choose('shop-staging'));
   assert.match((await tryRun(SKEIN, 'doctor', '--production')).stderr, /no-such-context/);
 });
 
@@ -335,9 +350,7 @@ test('[MNG234] invalid files stop a command, unless the user has chosen the clus
   const { run, write, socket, path } = await enter(t);
   await run('deploy', [...DEPLOY, 'shop-staging']);
   await using unchosen = await openProject();
-  // Even if the test fails, it reaches no cluster of this machine's user.
-  using shell = new DisposableStack();
-  shell.use(inShell('XDG_CONFIG_HOME', path));
+  using _ = withoutContext(path);
   await mkdir(dirname(contextsFile()));
   await writeFile(contextsFile(), '[');
   const message = /choose the cluster with --context or --socket$/;

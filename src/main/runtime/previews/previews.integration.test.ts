@@ -20,6 +20,7 @@ import { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import { MountType, NodeRole } from '../../../shared/wire/gen/types.ts';
 import { VolumeMode, VolumeRecord } from '../../../shared/wire/gen/volume_records.ts';
 import { WatchActionKind } from '../../../shared/wire/gen/watch.ts';
+import { diskRecordId } from '../../cluster/store/disk-records.ts';
 import { Code, connect, createToken, removeToken } from '../../api.ts';
 import { FakeTerminal } from '../../cli/testing/control-socket.ts';
 import { Channel } from '../../cluster/rpc/client.ts';
@@ -405,7 +406,10 @@ test('previews', async (t) => {
           ...(['services', 'networks', 'secrets', 'configs'] as const)
             .flatMap((kind) => [...view[kind].all()].map(({ id, spec }) => ({ id, spec })))
             .filter((each) => stackOf(each) !== own),
-          ...[...view.resources.all()].map(({ id, payload }) => ({ id, payload })),
+          ...[...view.resources.all()]
+            // A node renews the mark of its disk by itself.
+            .filter(({ id }) => !id.startsWith(diskRecordId('')))
+            .map(({ id, payload }) => ({ id, payload })),
         ]);
       const before = outside();
       const headers = {
