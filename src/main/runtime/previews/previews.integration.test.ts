@@ -20,6 +20,7 @@ import { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import { MountType, NodeRole } from '../../../shared/wire/gen/types.ts';
 import { VolumeMode, VolumeRecord } from '../../../shared/wire/gen/volume_records.ts';
 import { WatchActionKind } from '../../../shared/wire/gen/watch.ts';
+import { CHECK } from '../../workloads/releases/stored.ts';
 import { diskRecordId } from '../../cluster/store/disk-records.ts';
 import { Code, connect, createToken, removeToken } from '../../api.ts';
 import { FakeTerminal } from '../../cli/testing/control-socket.ts';
@@ -411,6 +412,9 @@ test('previews', async (t) => {
             .filter(({ id }) => !id.startsWith(diskRecordId('')))
             .map(({ id, payload }) => ({ id, payload })),
         ]);
+      await until('the leader has judged the detached deploys', TIMEOUT_MS, () =>
+        store.view((view) => CHECK.all(view).length === 0),
+      );
       const before = outside();
       const headers = {
         'shop-pr-2': [own, undefined],
