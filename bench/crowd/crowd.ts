@@ -143,7 +143,7 @@ export class Crowd implements AsyncDisposable {
     };
   }
 
-  /** Resets all counters to zero. Returns the current time of `clockMs`. */
+  /** Resets all counters to zero. Returns the current time, as `clockMs` gives it. */
   async reset(): Promise<number> {
     const atMs = clockMs();
     await this.#each(() => ({ t: 'reset' }));
@@ -196,7 +196,7 @@ export class Crowd implements AsyncDisposable {
     await this.#each(() => ({ t: 'fail', count: 1, serviceId }));
   }
 
-  /** Waits until `done` accepts the counters, and returns the time of `clockMs`. */
+  /** Waits until `done` accepts the counters, and returns that time, as `clockMs` gives it. */
   async until(what: string, timeoutMs: number, done: (counts: Counts) => boolean): Promise<number> {
     const deadline = clockMs() + timeoutMs;
     for (;;) {

@@ -15,7 +15,10 @@ export type ReportMode = (typeof REPORT_MODES)[number];
 /** Whether a worker makes the calls of a Docker Engine, or also those of a Skein worker. */
 export type WorkerKind = 'docker' | 'skein';
 
-/** The streams on which a manager sends to a worker. All but the first three are Skein's feeds. */
+/**
+ * The gRPC streams from a manager to a worker. The first three are SwarmKit's, and only Skein has
+ * the others.
+ */
 export const STREAMS = [
   'assignments',
   'session',

@@ -45,8 +45,7 @@ export type WorkerOptions = {
    */
   readonly pace: Pace;
   /**
-   * Called if the session of a worker that does not reconnect ends, which is a failure of the
-   * benchmark.
+   * Reports the end of a session if the worker is not meant to reconnect. That fails the benchmark.
    */
   readonly onError: (error: unknown) => void;
 };

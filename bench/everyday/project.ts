@@ -1,6 +1,6 @@
 /** The files of a small team's project: a web service with a route, a worker, a migration and Postgres. */
 export const SITE = 'shop.test';
-/** The tag of the image that `docker build` builds for Compose. */
+/** The tag of the image that Compose runs. `docker build` builds it. */
 export const COMPOSE_IMAGE = 'shop';
 
 export type Shape = {

@@ -28,8 +28,8 @@ export type GoalRow = {
   /** A second metric of the same scenario, which must exist and is added to the first. */
   readonly plus?: string;
   /**
-   * What is compared with the goal: the worst figure (default), or the ratio of the greatest to the
-   * least (`spread`).
+   * What is compared with the goal: the worst of the selected figures (default), or the greatest
+   * divided by the least (`spread`).
    */
   readonly judge?: 'worst' | 'spread';
   /** The minimum number of matching figures for the goal to count as measured. Default: 1. */

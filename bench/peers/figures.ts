@@ -28,7 +28,10 @@ export function figureOf(kind: Kind, side: string, samples: readonly number[]): 
   return { label: { ...kind, side, better: 'less', goal: target?.goal }, samples };
 }
 
-/** Each subject's times, then Skein's divided by each peer's of the same round. */
+/**
+ * Returns a figure for each compared system's time, and for Skein's time divided by each other
+ * system's in the same round.
+ */
 export function timeFigures(scenario: string, unit: 'ms' | 's', rounds: Rounds<number>): Figure[] {
   const kind = { scenario, metric: 'wall', unit };
   const skein = rounds.get('skein');
@@ -43,8 +46,9 @@ export function timeFigures(scenario: string, unit: 'ms' | 's', rounds: Rounds<n
 }
 
 /**
- * Returns figures for each subject's own processes, for its dockerd, and for what both use beyond
- * the dockerd of `docker run`. Only the last can be compared with Swarm, which runs inside dockerd.
+ * Returns three figures for each compared system: the use of its own processes, that of its
+ * dockerd, and their sum minus the use of a dockerd under plain `docker run`. Only the third can be
+ * compared with Swarm, which runs inside dockerd.
  */
 export function usageFigures(kind: Kind, rounds: Rounds<Usage>): Figure[] {
   const plain = rounds.get('docker run');

@@ -20,7 +20,7 @@ export const IMAGE = 'bench:1';
 /** The timeout of each wait. It is generous, because it only ends a run that has failed. */
 export const TIMEOUT_MS = 300_000;
 
-/** An engine that had to be killed while it had containers leaves their cgroups behind. */
+/** Removes the cgroups that remain when an engine is killed while it has containers. */
 function removeCgroups(directory: string): void {
   for (const id of globSync('*', { cwd: join(directory, 'data', 'containers') })) {
     for (const cgroup of globSync(`/sys/fs/cgroup/{,*/}docker/${id}`)) {

@@ -17,7 +17,7 @@ const bySide = (figures: readonly Figure[]): Record<string, readonly number[]> =
 
 const mapOf = <T>(entries: Record<string, T>): Map<string, T> => new Map(Object.entries(entries));
 
-test('flags select subjects, rows and rounds, and idle stays the first row', () => {
+test('flags select the systems, scenarios and rounds, and the idle scenario always runs first', () => {
   const flags = ['--subjects=docker,skein', '--rows=one,idle', '--rounds=5', '--binary=file'];
   assert.deepEqual(planOf(flags, 'short'), {
     subjects: ['skein', 'docker'],

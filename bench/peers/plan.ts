@@ -6,8 +6,8 @@ const SUBJECTS = ['skein', 'swarm', 'nomad', 'docker'] as const;
 export type SubjectName = (typeof SUBJECTS)[number];
 
 /**
- * The rows in the order in which they run. `idle` comes first, because it measures nodes that have
- * run nothing yet.
+ * The scenarios (*rows* of the result table), in the order in which they run. `idle` comes first,
+ * because it measures nodes that have run nothing yet.
  */
 const ROWS = [
   'idle',

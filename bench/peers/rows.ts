@@ -20,7 +20,7 @@ export type Setting = {
   readonly rounds: number;
   /** How long a subject stays idle before its memory is read. */
   readonly settleMs: number;
-  /** The length of a round of the idle row. */
+  /** How long one measurement of idle CPU use lasts. */
   readonly windowMs: number;
 };
 
@@ -104,7 +104,10 @@ async function rollingUpdate(subject: Subject): Promise<number> {
   return wallMs;
 }
 
-/** Each round kills another replica, which has run for too long to look like a crash loop. */
+/**
+ * Times the replacement of a killed container. Each round kills a different replica, so that the
+ * restarts do not count as a crash loop.
+ */
 async function recoveries(setting: Setting): Promise<Rounds<number>> {
   const started = new Map<Subject, Started>();
   for (const subject of setting.subjects)
@@ -171,7 +174,7 @@ async function idleRound(subject: Subject, windowMs: number): Promise<IdleRound>
   return { own, dockerd };
 }
 
-/** Idle subjects do not disturb each other, so all are measured in the same windows. */
+/** Measures the idle systems. They do not disturb each other, so all are measured at once. */
 async function idle({ subjects, rounds, settleMs, windowMs }: Setting): Promise<Figure[]> {
   await sleep(settleMs);
   const activity = new Map(subjects.map(({ name }): [string, IdleRound[]] => [name, []]));

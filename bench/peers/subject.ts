@@ -27,8 +27,8 @@ export type Subject = {
   readonly create: (service: Service) => Promise<unknown>;
   readonly remove: (service: Service) => Promise<unknown>;
   /**
-   * Starts a rolling update by changing an environment variable. Only orchestrators have this, and
-   * only they replace a killed container.
+   * Starts a rolling update by changing an environment variable. Undefined for `docker run`, which
+   * is no orchestrator and so replaces no killed container either.
    */
   readonly update?: (service: Service) => Promise<unknown>;
   /** Runs a service from a Compose file with `restart: always`. Only Skein has it. */

@@ -42,8 +42,8 @@ export class PlainHeap implements PlacementAlgorithm {
   /** Active tasks by service and node. */
   readonly #replicas = new Map<number, Map<number, number>>();
   /**
-   * The shared heap of each profile, for single tasks. Cleared when a node changes or a task is
-   * released.
+   * For each set of placement requirements (*profile*), the heap of nodes that services with one
+   * task share. Cleared when a node changes or a task is released.
    */
   readonly #shared = new Map<CompiledProfile, number[]>();
   #waiting = new Set<Group>();

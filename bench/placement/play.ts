@@ -81,7 +81,7 @@ class Writer {
   readonly #grouping: Grouping;
   readonly #heap = new PlainHeap();
   readonly #nodeOf = new Map<number, number>();
-  /** The shape number of each task that is the only task of its service. */
+  /** For services with one task: the number under which the scheduler knows its spec (*shape*). */
   readonly #shapeOf = new Map<number, number>();
   /**
    * Allocates numbers as the main thread does: a released number is reused after the next

@@ -41,7 +41,7 @@ function plain(nodes: number, tasks: number, turns = 1): Scenario {
   };
 }
 
-/** One node in three has the driver of the network that all tasks are on. */
+/** A scenario in which all tasks need a network driver that only one node in three has. */
 function constrained(nodes: number, tasks: number): Scenario {
   const network = { type: 'Network', name: 'overlay' };
   return {
@@ -62,8 +62,9 @@ function labelled(nodes: number, tasks: number): Scenario {
 }
 
 /**
- * Nine in ten nodes have slightly less CPU than a task reserves, in the same free-resource bucket,
- * and have no tasks. They therefore rank first, and the scheduler cannot skip them by their bucket.
+ * A scenario in which nine of ten nodes are empty, but have slightly less CPU than a task reserves.
+ * They rank first, and the difference is too small for the scheduler to skip them as a group, so it
+ * must test each one.
  */
 function full(nodes: number, tasks: number): Scenario {
   const needed = 450e6;

@@ -21,7 +21,7 @@ export type Plan = {
   readonly watchMs: number;
   readonly endings: readonly Ending[];
   readonly engines?: boolean;
-  /** Default: `docker`, without Skein's feeds and link. */
+  /** Default: `docker`, a worker that makes only a Docker Engine's calls. */
   readonly like?: WorkerKind;
   /** Whether the service has a network and a published port. */
   readonly hasNetwork?: boolean;

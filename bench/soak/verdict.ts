@@ -37,8 +37,9 @@ const floorOf = (points: readonly Point[]): number =>
   );
 
 /**
- * The first half of the run is warm-up. A leak raises both the median and the lowest values, while garbage that
- * is collected later than usual raises only the median.
+ * Decides whether a series still grows, ignoring the first half of the run as warm-up. A leak
+ * raises both the median and the lowest values, while late garbage collection raises only the
+ * median.
  */
 export function judge(points: readonly Point[], { tolerance, bound }: Rule): Verdict {
   const quarter = Math.max(1, Math.floor(points.length / 4));

@@ -159,14 +159,9 @@ const WINDOW_MS = 500;
 const QUIET_WINDOWS = 2;
 /** The default idle threshold, in cores. An idle manager with a few sessions stays below it. */
 const IDLE_CORES = 0.1;
-/**
- * `learnIdle` takes this many consecutive windows with similar CPU use as the process's idle level.
- */
+/** `learnIdle` accepts a CPU use as the idle level after this many similar samples in a row. */
 const ALIKE_WINDOWS = 6;
-/**
- * How much those windows may differ, in cores, and the margin that is applied to the busiest of
- * them.
- */
+/** How much those samples may differ, in cores. It is also the margin above the highest one. */
 const ALIKE_CORES = 0.1;
 const ABOVE_IDLE = 1.2;
 

@@ -7,11 +7,17 @@ export type Expected = {
   readonly running: number;
   /** Whether each service must be spread evenly. */
   readonly isEven?: boolean;
-  /** Whether the tasks are on many networks, and publish no port. No worker's feed then has all of them. */
+  /**
+   * Whether the tasks are spread over many networks, and publish no port. No single worker then
+   * learns the addresses of all tasks.
+   */
   readonly hasManyNetworks?: boolean;
 };
 
-/** @throws AssertionError unless the workers run what is expected, and the network feed has all of it. */
+/**
+ * @throws AssertionError unless the workers run the expected tasks, and have received all of their
+ * addresses.
+ */
 export function check(
   workers: readonly Holdings[],
   { running, isEven = false, hasManyNetworks = false }: Expected,

@@ -14,8 +14,8 @@ import type { Side } from './sides.ts';
 export const TIMEOUT_MS = 900_000;
 const ASK_PERIOD_MS = 10;
 /**
- * How long the result check is retried: a feed may batch changes for longer than it takes the
- * manager to count as idle.
+ * How long the check of a result is retried. The manager sends network changes in batches, so it
+ * can look idle before the last batch has left.
  */
 const CHECK_MS = 20_000;
 

@@ -53,9 +53,11 @@ export type Plan = {
    */
   readonly docker: boolean;
   readonly floor: boolean;
-  /** Adds the side `inline`: Skein's manager with placement and the allocator on its main thread. */
+  /**
+   * Also measures a manager that runs placement and the allocator on its main thread (`inline`).
+   */
   readonly inline?: boolean | undefined;
-  /** A commit whose manager runs as the side `base`. */
+  /** A commit whose manager is measured too, under the name `base`. */
   readonly base?: string | undefined;
   /** Adds the figures from inside Skein's manager, which cost its main thread some 3 %. */
   readonly detail: boolean;

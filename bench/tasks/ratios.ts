@@ -33,7 +33,10 @@ export const PAIRS: readonly (readonly [
   ['tenfold', 'this', ['cpu', 'main', 'sent']],
 ];
 
-/** @param sides the rounds of each side; `tenfold` and `this` are two sizes of the same manager */
+/**
+ * @param sides the measured rounds of each compared manager. `tenfold` is the manager `this` with
+ * ten times the tasks
+ */
 export function reportRatios(
   session: Pick<Session, 'record'>,
   scenario: string,

@@ -244,7 +244,7 @@ const loss: Shape = async (side, tasks) => {
   return [{ ...measured, tasks: moved }];
 };
 
-/** The leader is killed, and every worker gets a session with the next one. It must be the last shape. */
+/** The leader is killed, and every worker reconnects to the next one. No workload can follow it. */
 const failover: Shape = async (side, tasks) => {
   const { manager: leader, crowd } = side;
   const [manager, ...followers] = side.followers;

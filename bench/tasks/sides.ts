@@ -70,7 +70,7 @@ async function sideOf(name: string, managers: Managers, plan: Plan, { stack }: C
 }
 
 /**
- * Starts a cluster with this tree's manager or, as the side `base`, with that of another checkout.
+ * Starts a cluster with this checkout's manager or, for the comparison `base`, another checkout's.
  */
 export async function skeinSide(
   plan: Plan,

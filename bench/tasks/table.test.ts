@@ -10,7 +10,7 @@ const round = (wallMs: number): Costs => ({
   traffic: [{ bytes: { networks: 26e6 }, lastAtMs: 0 }],
 });
 
-test("the headline table has a column for each side, and ratios only if Docker's manager was measured", () => {
+test("the headline table has a column for each manager, and ratios only if Docker's manager was measured", () => {
   const sides = new Map([
     ['skein', [round(100)]],
     ['other', [round(300)]],
@@ -29,7 +29,7 @@ test("the headline table has a column for each side, and ratios only if Docker's
   ]);
 });
 
-test('the table has a row for each manager, and one for the ratios of their rounds', () => {
+test('the table has a row for each manager, and one that compares two managers round by round', () => {
   const sides = new Map([
     ['skein', [100, 200, 400].map(round)],
     ['docker', [900, 600, 800].map(round)],

@@ -73,7 +73,7 @@ export function table(rows: readonly Row[]): string {
   return ['', aligned(HEAD), ...body, '', foot].join('\n');
 }
 
-/** The name of the side on which Skein's manager has the same workers as Docker's. */
+/** The column of Skein's manager with simulated Docker Engines as its workers. */
 export const ENGINE_SIDE = "skein, Docker's workers";
 
 /**

@@ -215,7 +215,10 @@ export const BASELINE: Row = {
   run: upload(({ second }) => `ssh root@${second.address} 'cat >data; sha256sum data' <data`),
 };
 
-/** The snapshot is first, because a new manager also copies the images and files of earlier rows. */
+/**
+ * The transfers by name. The raft snapshot comes first, because the manager that it adds would also
+ * copy the images and files of earlier transfers.
+ */
 export const ROWS: Readonly<Record<string, Row>> = {
   snapshot: { title: 'raft snapshot', run: raftSnapshot },
   'image-copy': { title: 'image copy between managers', role: 'manager', run: imageCopy },

@@ -34,8 +34,8 @@ class Life {
   #standby: Host;
 
   /**
-   * The volume must end up on the worker, whose power is cut. So it starts on the manager only if a
-   * move follows.
+   * Starts the volume on the manager if the run moves it, and otherwise on the worker. It must end
+   * on the worker, whose power is cut.
    */
   constructor(run: Run, site: Site, workload: Workload, isPooled: boolean) {
     [this.#run, this.#site, this.#workload, this.#isPooled] = [run, site, workload, isPooled];

@@ -149,7 +149,10 @@ export class Site {
     await this.hosts.skein('stack', 'deploy', '--resolve-image=never', '-c', path, STACK);
   }
 
-  /** Returns the directory with the volume's files, and asserts whether it is in the pool. */
+  /**
+   * Returns the directory with the volume's files. Asserts that it is on the node's btrfs pool if
+   * and only if `isPooled`.
+   */
   async pathOf({ engine }: Host, volume: string, isPooled: boolean): Promise<string> {
     const inspected = await engine.docker('volume', 'inspect', '--format={{json .}}', volume);
     const data = localDataOf(JSON.parse(inspected)) ?? assert.fail(inspected);

@@ -155,6 +155,9 @@ function files(count: number): Workload {
 export const workloadOf = (site: Site, { kind, amount }: Data, run: Run): Workload =>
   kind === 'postgres' ? postgres(site, amount, run) : files(amount);
 
-/** The data's size on disk in MiB. A small file takes a block and an inode. */
+/**
+ * The data's size on disk in MiB. About 200 small files take one MiB, with a block and an inode
+ * each.
+ */
 export const mibOf = ({ kind, amount }: Data): number =>
   kind === 'postgres' ? amount : Math.ceil(amount / 200);

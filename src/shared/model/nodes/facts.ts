@@ -17,7 +17,7 @@
  * a measurement.
  *
  * A node also times its own faults. When its Docker Engine stops answering, it reports `engineDown`
- * and the runtime `none`, which keeps new tasks away under any leader. After a grace period it
+ * and the runtime `none`, so that new containers go elsewhere. After a grace period it
  * reports `engineLost`, and the leader may replace its tasks. An election thus resets no timer.
  *
  * A fault ends when its fact is absent. But a fact is also absent from a Docker Engine, which is

@@ -28,8 +28,8 @@
  * node has the fewest active tasks of the service, then the fewest of all services, then the most
  * *room* (free CPU and memory, in 64 coarse steps), then the lowest number. A node on which this
  * version of the service has failed five times in five minutes is *tainted*: it comes after the
- * others, but is not excluded. `order.ts` has the whole order, also for services that pack their
- * tasks.
+ * others that the service's preferences rank equally, but is not excluded. `order.ts` has the whole
+ * order, also for nodes that a task avoids and for services that pack their tasks.
  *
  * The search is fast because tasks share their work:
  *
