@@ -6,7 +6,8 @@ import { serveComputing, type ThreadStart } from '../../shared/lanes/serve.ts';
 import { Turns } from './turns.ts';
 
 /**
- * Handles the main thread's messages until it closes the channel (lane). All state arrives in them.
+ * Handles the main thread's messages until it closes the channel. The messages are this thread's
+ * only source of state.
  */
 export async function run(start: ThreadStart): Promise<void> {
   nameThread('placement');

@@ -36,7 +36,7 @@ const place = (...tasks: number[]): ToPlacement => ({
   shapes: new Int32Array(tasks.length),
 });
 
-test('[PL40] nothing is decided before the batch is complete', () => {
+test('[PL40] the scheduler places nothing until the main thread has ended its batch of messages', () => {
   const thread = new Thread();
   assert.deepEqual(thread.receive(0, ...CLUSTER, place(0)), []);
   const tasks = Int32Array.of(0);
@@ -63,7 +63,7 @@ test('[PL40] batches that arrive together are scheduled in one pass, which ackno
   assert.deepEqual(rest, []);
 });
 
-test('[PL40] the thread runs another pass at the time that the scheduler requested, without a new message', () => {
+test('[PL40] the placement thread runs another scheduling pass at the time that the scheduler requested, without a new message', () => {
   const thread = new Thread();
   thread.receive(0, ...CLUSTER, place(0, 1), { t: 'turn', turn: 1 });
   const other: ToPlacement = { t: 'node', node: 1, facts: nodeFacts({ nanoCpus: 0 }) };

@@ -1,7 +1,7 @@
 /**
  * Feeds the main thread's messages to the scheduler, and sends its decisions back. Unlike
- * SwarmKit's scheduler it needs no debounce: the cost of a scheduling pass (*turn*) is proportional
- * to the changes, and the messages that arrive during one form the next batch.
+ * SwarmKit's scheduler it needs no debounce: a scheduling pass (*turn*) costs time in proportion to
+ * the changes, and the messages that arrive during a pass form the next batch.
  */
 import type { FromPlacement, ToPlacement } from '../../shared/lanes/placement.ts';
 import { Placer, type Outcome } from './core/placer.ts';

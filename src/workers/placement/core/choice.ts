@@ -1,7 +1,7 @@
 /**
- * The state of one search for nodes for the tasks of a service, shared by all branches of the
- * decision tree. It has the service's task count on each node, and which nodes are *tainted* by
- * recent failures. It ranks nodes (`order.ts`) and checks whether they can take another task.
+ * The state of one search for nodes for a service's tasks. It ranks nodes (`order.ts`) and checks
+ * whether they can take another task. For that it holds the service's task count on each node, and
+ * each node's *taint*: a penalty for recent task failures there.
  */
 import { grownInt32, valueAt } from '../../../shared/kit/columns.ts';
 import type { CompiledProfile } from './compiled-profile.ts';
@@ -11,15 +11,18 @@ import type { NodeTable } from './node-table.ts';
 import { evenRank } from './order.ts';
 import type { Tally } from './tally.ts';
 
-/** The cost of visiting a node during a ladder walk, relative to putting it on a sorted list. */
+/**
+ * The cost of visiting a node while iterating over all nodes by load (`Ladder`), relative to the
+ * cost of adding it to a sorted list.
+ */
 const PASSING_COST = 3;
 
 /** An exclusive upper bound on replica counts. */
 const REPLICAS_MAX = 2 ** 31;
 
 /**
- * A node's taint packs two numbers: its failure count in the low bits, and its avoidance (see
- * `avoid`) above.
+ * A node's taint (failure penalty) packs two numbers: the count of recent failures in the low bits,
+ * and the penalty from `avoid` in the bits above.
  */
 const FAILURE_BITS = 8;
 
@@ -32,26 +35,26 @@ export class Choice {
   /** How many nodes the per-node arrays below can hold. */
   #room = 0;
   /**
-   * Two words per node: its count of the service's active tasks (0 outside a search), and the index
-   * of that count's entry in the tally.
+   * Two words per node: the number of the service's active tasks on it (0 outside a search), and
+   * the index of the `Tally` entry that stores this number.
    */
   #counted = new Int32Array(0);
   /** Each node's taint (its penalty for recent failures) during a search; otherwise 0. */
   #taint = new Int32Array(0);
   #links = new Int32Array(0);
   /**
-   * Indexed by replica count (a "level"): how many eligible, untainted nodes run that many tasks of
-   * the service, or did earlier in this search.
+   * A histogram, indexed by replica count (a *level*): how many eligible nodes without a failure
+   * penalty have that many tasks of the service, or had earlier in this search.
    */
   #levels = new Int32Array(16);
   /** An exclusive upper bound on the indices of `#levels` that are in use. */
   #levelsEnd = 0;
   /** How many nodes have the replica count that `nextLevel` last returned. */
   #levelNodes = 0;
-  /** Estimates of the eligible nodes and the tasks left to place. */
+  /** Estimates of how many nodes are eligible, and how many tasks are left to place. */
   #eligible = 0;
   #left = 0;
-  /** The marked nodes: those that have a task of the service or are tainted. No duplicates. */
+  /** The *marked* nodes: those with a task of the service or a failure penalty. No duplicates. */
   #marked = new Int32Array(0);
   #markedCount = 0;
   /** How many of the marked nodes had tasks of the service when the search began. */
@@ -74,7 +77,8 @@ export class Choice {
   }
 
   /**
-   * The next-node pointers, indexed by node, that all leaves share for their linked lists of nodes.
+   * Each node's successor in a linked list of nodes. All leaves of the search share this array for
+   * their lists.
    */
   get links(): Int32Array {
     return this.#links;
@@ -119,7 +123,7 @@ export class Choice {
     this.#profile = undefined;
   }
 
-  /** The nodes that have a task of the service, including those just placed, or are tainted. */
+  /** The nodes that have a failure penalty or a task of the service, even one just placed. */
   get marked(): Int32Array {
     return this.#marked;
   }
@@ -140,8 +144,8 @@ export class Choice {
   }
 
   /**
-   * Ranks the node after all nodes with a lower `avoidance`, a penalty for failing to start the
-   * slot's earlier tasks. Call it after `setTaint`, once per node.
+   * Penalizes a node that could not start an earlier task of the same slot: it ranks after all
+   * nodes with a lower `avoidance`. Call this after `setTaint`, once per node.
    */
   avoid(node: number, avoidance: number): void {
     if (this.taint(node) === 0) this.setTaint(node, avoidance << FAILURE_BITS);
@@ -152,7 +156,10 @@ export class Choice {
     return this.taint(node) >> FAILURE_BITS;
   }
 
-  /** Counts one more task of the service on the node. @returns the index of its tally entry */
+  /**
+   * Counts one more task of the service on the node.
+   * @returns the index of the `Tally` entry that holds the count
+   */
   gain(node: number): number {
     const counted = this.#counted;
     const replicas = counted[2 * node]!;
@@ -178,15 +185,15 @@ export class Choice {
   }
 
   /**
-   * Counts how many nodes had each replica count when the search began. Call it once, before any
-   * node that has replicas or is tainted has been chosen.
+   * Builds the histogram `#levels` from the replica counts at the start of the search. Call it
+   * once, before the search chooses a node that has replicas or a failure penalty.
    *
-   * @returns how many eligible, untainted nodes have replicas
+   * @returns how many eligible nodes have replicas and no failure penalty
    */
   countLevels(filing: Pick<Filing, 'isEligible'>): number {
     const marked = this.#marked;
     let counted = 0;
-    // Most nodes have the same replica count, so add up runs of equal counts.
+    // Most nodes have the same replica count, so update the histogram once per run of equal counts.
     let level = 0;
     let inRow = 0;
     for (let i = 0; i < this.#before; i++) {
@@ -206,8 +213,8 @@ export class Choice {
   }
 
   /**
-   * Adds to the number of nodes with this replica count. The search has finished with their
-   * previous count, so that one is not decremented.
+   * Records that `nodes` more nodes have this replica count. The entry for their previous count is
+   * not decremented, because the search does not read it again.
    */
   countLevel(replicas: number, nodes: number): void {
     if (replicas >= this.#levelsEnd) {
@@ -218,8 +225,9 @@ export class Choice {
   }
 
   /**
-   * Returns the lowest replica count, at least `from`, that an eligible, untainted node has, or -1.
-   * Call `countLevels` first, and `countLevel` for the nodes chosen since.
+   * Returns the lowest replica count, at least `from`, among the eligible nodes without a failure
+   * penalty; -1 if there is none. Call `countLevels` first, and `countLevel` for the nodes chosen
+   * since then.
    */
   nextLevel(from: number): number {
     for (let replicas = from; replicas < this.#levelsEnd; replicas++) {
@@ -235,9 +243,9 @@ export class Choice {
   }
 
   /**
-   * Whether so many nodes have the replica count from `nextLevel` that walking the ladder is
-   * cheaper than building a list of them. A walk costs a step per node that it passes until all
-   * tasks are placed; a list costs a step per node on it.
+   * Whether so many nodes have the replica count from `nextLevel` that iterating over all nodes by
+   * load is cheaper than building a list of these nodes. The iteration costs one step per visited
+   * node until all tasks are placed. A list costs one step per node on it.
    */
   get isDense(): boolean {
     const nodes = this.#levelNodes;
@@ -245,7 +253,7 @@ export class Choice {
     return wanted * this.#eligible * PASSING_COST < nodes * nodes;
   }
 
-  /** Whether an eligible node may be given one more task of the shape. */
+  /** Whether an eligible node is below the replica limit and has the resources for another task. */
   allows(node: number, profile: CompiledProfile): boolean {
     return !this.isAtLimit(node, profile) && hasLeft(this.nodes, node, profile);
   }
@@ -259,7 +267,9 @@ export class Choice {
     return this.replicas(node) + this.#leaving.get(this.#service, node) >= replicasMax;
   }
 
-  /** The primary sort key of a node: its taint, then its replica count. Lower is better. */
+  /**
+   * The primary sort key of a node: its failure penalty, then its replica count. Lower is better.
+   */
   grade(node: number): number {
     return this.taint(node) * REPLICAS_MAX + this.replicas(node);
   }

@@ -11,7 +11,10 @@ import { architectureName } from '../../../shared/model/nodes/node-fit.ts';
 import { type Preference, preferenceOf } from '../../../shared/model/placement/preferences.ts';
 import { roomsFor, type RoomMask } from './room.ts';
 
-/** A spread or affinity preference, which divides the nodes into the branches of one tree level. */
+/**
+ * A spread or affinity preference. Each one divides the nodes into groups (branches), and so forms
+ * one level of the scheduler's decision tree.
+ */
 export type Level = Exclude<Preference, { readonly by: 'pack' }>;
 
 export type CompiledProfile = {
@@ -26,11 +29,11 @@ export type CompiledProfile = {
   readonly host?: HostNeeds | undefined;
   /** The spread and affinity preferences, outermost first. */
   readonly levels: readonly Level[];
-  /** Whether tasks are packed onto few nodes (`pack`) within the chosen branch. */
+  /** Whether the `pack` preference applies, which puts tasks on as few nodes as possible. */
   readonly isPacked: boolean;
   /**
-   * Whether it has no `pack` or affinity preference, so that only the nodes' load decides where a
-   * service's first task goes.
+   * Whether the task spec has neither a `pack` nor an affinity preference. The nodes' load alone
+   * then decides where a service's first task goes.
    */
   readonly isEven: boolean;
   readonly prefersNothing: boolean;
@@ -43,16 +46,25 @@ export type CompiledProfile = {
   readonly takesMore: boolean;
   /** The maximum replicas per node; Infinity for no limit. */
   readonly replicasMax: number;
-  /** The pool's cache key: equal for profiles with the same node filters and preferences. */
+  /**
+   * The cache key for the set of eligible nodes (`Pool`). It is equal for task specs with the same
+   * node filters and preferences.
+   */
   readonly poolKey: string;
-  /** The narrow pool's cache key: like `poolKey`, plus the reserved resources and host ports. */
+  /**
+   * The cache key for a *narrow* pool, which also omits full nodes: `poolKey` plus the reserved
+   * resources and host ports.
+   */
   readonly narrowKey: string;
   /** `poolKey` and `narrowKey` without the preferences. */
   readonly flatKey: string;
   readonly flatNarrowKey: string;
-  /** How often searches for this profile have visited a node with too few free resources. */
+  /** How often a search for these tasks has visited a node with too few free resources. */
   wasted: number;
-  /** The journal position at which no node could take a task with this profile; initially -1. */
+  /**
+   * The position in the log of node changes (`Journal`) at which no node could take such a task;
+   * initially -1.
+   */
   exhaustedAt: number;
 };
 

@@ -1,8 +1,9 @@
 /**
- * Explains why tasks are pending: once, and again when the reason changes. Counting the nodes that
- * each filter rejects needs a scan of all nodes, so it is done at most once a second per shape (a
- * service at one spec version), and for a bounded number of nodes per turn. Shapes that must have
- * the same reason share it.
+ * Explains why tasks are pending: once per task, and again when the reason changes.
+ *
+ * An explanation counts the nodes that each filter rejects, which needs a scan of all nodes. So it
+ * is computed at most once a second per *shape* (one version of a service), and each scheduling
+ * pass scans a limited number of nodes. Shapes with equal requirements share an explanation.
  */
 import type { Explanation } from '../../../shared/lanes/placement.ts';
 import { Int32List } from '../../../shared/kit/columns.ts';
@@ -20,7 +21,7 @@ const NODES_PER_TURN_MAX = 2_000_000;
 export type Explained = {
   readonly explanations: readonly Explanation[];
   /**
-   * Whether the work limit of one scheduling pass was reached, so that explanations are left to do.
+   * Whether explanations remain to be computed, because this scheduling pass hit its work limit.
    */
   readonly hasMore: boolean;
   /** When a possibly outdated explanation may be recomputed; undefined if there is none. */
@@ -30,7 +31,7 @@ export type Explained = {
 /** Why no node can take a task. An object, so that it can be compared by identity. */
 type Reason = { readonly text: string };
 
-/** The explanation reported for a shape's waiting tasks. */
+/** The explanation that was reported for the waiting tasks of one service version. */
 type Reported = {
   reason: Reason;
   /**
@@ -54,11 +55,11 @@ export class Explainer {
   readonly #tasks: TaskTable;
   readonly #shapes: Shapes;
   readonly #search: Search;
-  /** The last explanation of each shape, keyed by shape number. */
+  /** The last explanation for each service version, keyed by its number (`shape`). */
   readonly #reported = new Map<number, Reported>();
   /**
-   * Cached reasons that depend only on the profile. They are valid while the node table's version
-   * equals `#sharedVersion`.
+   * Cached reasons that hold for all services with the same placement requirements (profile). They
+   * are valid while the node table's version equals `#sharedVersion`.
    */
   #shared = new Map<CompiledProfile, Reason>();
   #sharedVersion = -1;
@@ -77,7 +78,7 @@ export class Explainer {
     this.#search = state.search;
   }
 
-  /** Called when tasks of these shapes start waiting, and so need an explanation. */
+  /** Called when tasks of these service versions start waiting, and so need an explanation. */
   waits(shapes: Int32Array): void {
     if (this.#reported.size === 0) return;
     for (const shape of shapes) {
@@ -90,7 +91,9 @@ export class Explainer {
     this.#reported.delete(shape);
   }
 
-  /** Returns the new or changed explanations for these shapes, whose tasks fit no node. */
+  /**
+   * Returns the new or changed explanations for these service versions, whose tasks fit no node.
+   */
   explain(shapes: Int32List, nowMs: number): Explained {
     if (shapes.length === 0) return NOTHING_DUE;
     const batch = new ExplanationBatch();
@@ -130,7 +133,7 @@ export class Explainer {
     return reported;
   }
 
-  /** Recomputes why the shape's tasks fit no node. @returns how many nodes were examined */
+  /** Recomputes why a service version's tasks fit no node. @returns how many nodes were examined */
   #renew(shape: number, reported: Reported, nowMs: number): number {
     const { reason, examined } = this.#reason(shape);
     reported.atMs = nowMs;
@@ -170,10 +173,7 @@ export class Explainer {
     return counts;
   }
 
-  /**
-   * Reports the current explanation for each of the shape's waiting tasks that does not have it
-   * yet.
-   */
+  /** Reports a service version's current explanation for each waiting task that still lacks it. */
   #report(shape: number, reported: Reported, batch: ExplanationBatch): void {
     const tasks = this.#tasks;
     for (let task = tasks.first(this.#shapes.queue(shape)); task >= 0; task = tasks.next(task)) {

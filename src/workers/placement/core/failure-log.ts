@@ -1,7 +1,7 @@
 /**
- * Records task failures per node and shape (a service at one spec version). A node with five or
- * more in the last five minutes is *tainted*: it is chosen only when no node with fewer is left.
- * The caller supplies the time.
+ * Records task failures per node and *shape* (one version of a service). A node with five or more
+ * failures in the last five minutes is *tainted*: it is chosen only if no node with fewer failures
+ * can take the task. The caller supplies the time.
  */
 
 const WINDOW_MS = 5 * 60_000;
@@ -27,14 +27,14 @@ export class FailureLog {
     if (times.length > KEPT_MAX) times.shift();
   }
 
-  /** Whether any failure of the shape is remembered. */
+  /** Whether any task failure is recorded for this service version. */
   knows(shape: number): boolean {
     return this.#times.size > 0 && this.#times.has(shape);
   }
 
   /**
-   * Returns the nodes that are tainted for the shape, with their failure counts. Drops failures
-   * older than the window.
+   * Returns the nodes on which this service version has recently failed at least `TAINT_FAILURES`
+   * times, with their failure counts. Drops the failures that are older than `WINDOW_MS`.
    */
   tainted(shape: number, nowMs: number): readonly TaintedNode[] {
     const ofShape = this.#times.get(shape);

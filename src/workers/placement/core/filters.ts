@@ -16,20 +16,21 @@ import { CAUSE_WORDS } from '../../../shared/model/tasks/task-cause.ts';
 import { hasFullDisk } from '../../../shared/model/nodes/disk-space.ts';
 
 /**
- * The input of filters that depend on a node's other tasks: the node table with the free resources,
- * the node, and its count of the service's active and leaving tasks.
+ * The input of the filters that depend on a node's other tasks. `nodes` has the free resources.
+ * `replicas` counts the service's tasks on `node`, including those that are being replaced.
  */
 type Rest = { readonly nodes: NodeTable; readonly node: number; readonly replicas: number };
 
-/** The fields of a profile that the filters' messages use. */
+/** The parts of a task's placement requirements that appear in the filters' messages. */
 type Explained = Pick<CompiledProfile, 'runtime' | 'networkLimits' | 'host'>;
 
 type Row<Asks extends string, Asked> = {
   readonly name: string;
   /**
-   * What the result depends on, and so when a rejected task is retried. `node`: only the node's
-   * attributes, so retry when they change. `rest`: the capacity that other tasks leave free, so
-   * retry when one ends.
+   * What the filter's result depends on, which decides when a rejected task is retried.
+   *
+   * - `node`: only the node's attributes. Retry when they change.
+   * - `rest`: the capacity that other tasks leave free. Retry when a task ends.
    */
   readonly asks: Asks;
   readonly passes: (asked: Asked, profile: CompiledProfile) => boolean;
@@ -148,7 +149,10 @@ export const UNKNOWN = 0;
 const OF_NODE = FILTERS.flatMap((row, at) => (row.asks === 'node' ? [{ at, ...row }] : []));
 const OF_REST = FILTERS.flatMap((row, at) => (row.asks === 'rest' ? [{ at, ...row }] : []));
 
-/** Returns the index of the first filter on node attributes alone that fails, or `PASSES`. */
+/**
+ * Checks the filters that depend only on node attributes. Returns the index of the first that
+ * fails, or `PASSES`.
+ */
 export function verdict(profile: CompiledProfile, facts: NodeFacts): number {
   for (const { at, passes } of OF_NODE) if (!passes(facts, profile)) return at;
   return PASSES;
@@ -167,7 +171,7 @@ export function firstRefusal(profile: CompiledProfile, ofNode: number, rest: Res
   return ofNode;
 }
 
-/** Whether the node has the profile's resources and host ports free. */
+/** Whether the node has enough free resources, and the host ports, for one more such task. */
 export function hasLeft(nodes: NodeTable, node: number, profile: CompiledProfile): boolean {
   if (!hasPlainly(nodes, node, profile)) return false;
   return (

@@ -1,6 +1,6 @@
 /**
- * Compares the scheduler with the brute-force oracle on spread preferences with many uneven
- * branches, more than the other property tests generate.
+ * Compares the scheduler with the brute-force reference (`Oracle`) on spread preferences. It uses
+ * more label values, with more uneven numbers of nodes, than the other property tests.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -19,7 +19,7 @@ const node = fc.record({
 });
 const batch = fc.record({ service: fc.nat(SERVICES - 1), count: fc.integer({ min: 1, max: 40 }) });
 
-test("[PL13] [PL14] [PL57] tasks are spread over label values as the oracle spreads them, whatever the number and capacity of each value's nodes", async () => {
+test('[PL13] [PL14] [PL57] the scheduler spreads tasks over label values like the brute-force reference, whatever the number and capacity of the nodes per value', async () => {
   const spread = ['node.labels.zone', 'node.labels.rack'];
   const of = [
     profile({ preferences: spread, nanoCpus: CPU }),

@@ -1,7 +1,7 @@
 /**
- * An inner vertex of a pool's decision tree, where one placement preference splits the nodes into
- * branches. The next task goes to the best branch (`branchRank`) that can take it; ties go to the
- * branch with the better node.
+ * An inner vertex of the scheduler's decision tree (`pool.ts`), where one placement preference
+ * splits the nodes into branches. The next task goes to the best branch (`branchRank`) that can
+ * take it. Of two equal branches, the one with the better node wins.
  *
  * During a search the branches form a binary heap. Only the top branch gets a task, so only its
  * position changes.
@@ -15,7 +15,10 @@ import type { PackedLeaf } from './packed-leaf.ts';
 
 export type Branch = Leaf | PackedLeaf | Fork;
 
-/** The weight of an avoided node. It exceeds every `branchRank`, so avoidance is compared first. */
+/**
+ * The weight of the penalty for a node that could not start the slot's earlier tasks. It exceeds
+ * every `branchRank`, so this penalty overrides the placement preferences.
+ */
 const AVOIDANCE_RANK = 2 ** 28;
 
 export class Fork {
@@ -76,7 +79,7 @@ export class Fork {
     return node;
   }
 
-  /** Advances after the last peeked node was given a task. */
+  /** Call this after placing a task on the node that `peek` returned. It reorders the branches. */
   advance(): void {
     const best = valueAt(this.#heap, 0);
     this.count++;

@@ -14,8 +14,8 @@ export class GenericInventory {
   readonly #names = new Map<string, readonly string[]>();
   readonly #counts = new Map<string, number>();
   /**
-   * For each kind and name, how many tasks hold it. More than one only if this scheduler did not
-   * make the assignment.
+   * For each resource kind and name, how many tasks hold it. The count exceeds 1 only for tasks
+   * that were assigned without this scheduler instance.
    */
   readonly #heldNames = new Map<string, Map<string, number>>();
   readonly #heldCounts = new Map<string, number>();

@@ -1,6 +1,6 @@
 /**
- * Keeps the node table, task table and tallies consistent when a task is placed, deactivated or
- * released.
+ * Keeps the node table, the task table and the per-service task counts consistent when a task is
+ * placed, is told to stop, or releases its resources.
  */
 import type { GenericClaim } from '../../../shared/lanes/placement.ts';
 import type { NodeTable } from './node-table.ts';
@@ -46,7 +46,7 @@ export class Holdings {
     if (isActive) this.#nodes.activate(node);
   }
 
-  /** Records a task on its confirmed, preassigned node. @returns its generic resources */
+  /** Records that a task was accepted on its preassigned node. @returns its generic resources */
   confirm(task: number, node: number): readonly GenericClaim[] {
     const shape = this.#tasks.shape(task);
     const claims = this.#nodes.place(node, this.#shapes.profile(shape));

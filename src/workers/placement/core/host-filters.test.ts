@@ -23,7 +23,7 @@ function compiled(keys: string) {
 }
 
 /**
- * Returns why a node with these plugins cannot run a Compose service with these keys, or `fits`.
+ * Returns why a node with these plugins cannot run a service with these Compose keys, or `fits`.
  */
 function reason(keys: string, plugins: readonly Plugin[]): string {
   const needs = compiled(keys);

@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { fc } from '../../../../test/support/fast-check.ts';
 import { Journal } from './journal.ts';
 
-test('[PL63] a reader of the journal sees each node that changed since its last read exactly once', async () => {
+test('[PL63] a reader of the node change log sees each node that changed since its last read exactly once', async () => {
   await fc.assert(
     fc.property(fc.array(fc.nat(30), { maxLength: 300 }), fc.nat(300), (touches, split) => {
       const journal = new Journal();
@@ -27,7 +27,7 @@ test('[PL63] a reader of the journal sees each node that changed since its last 
   );
 });
 
-test('[PL63] the journal reports that old entries were dropped', () => {
+test('[PL63] the node change log reports when it has dropped old entries', () => {
   const journal = new Journal();
   for (let round = 0; round < 3_000; round++) {
     journal.touch(round % 7);

@@ -1,10 +1,10 @@
 /**
- * An ordered log of the nodes that gained free resources or whose attributes changed, for
- * invalidating caches. Nodes that only got fuller are not logged; readers notice that when they
- * visit them.
+ * An ordered log of node changes, for invalidating caches. A node is logged when it gains free
+ * resources or its attributes change. It is not logged when it only gets fuller, because a search
+ * notices that when it visits the node.
  *
- * A position counts entries since the start. A reader remembers its position, and must rescan all
- * nodes if the entries there have been dropped.
+ * A *position* is the number of entries logged before a given point. Each reader remembers its
+ * position, and must rescan all nodes if the entries there have been dropped.
  */
 import { grownFloat64, grownInt32 } from '../../../shared/kit/columns.ts';
 
@@ -30,7 +30,7 @@ export class Journal {
     return this.#base + this.#length;
   }
 
-  /** Returns the head, and records that a reader has read up to it. */
+  /** Returns the position after the newest entry, and records that a reader has read that far. */
   read(): number {
     this.#readTo = this.head;
     return this.#readTo;
@@ -57,7 +57,7 @@ export class Journal {
     return position >= this.#base;
   }
 
-  /** Entries from the position to the head. */
+  /** The number of entries that were logged after the position. */
   distance(position: number): number {
     return this.head - position;
   }

@@ -1,4 +1,4 @@
-/** Compares the ladder with a sorted list, including nodes that are moved during an iteration. */
+/** Compares `Ladder` with a sorted list, also when nodes are moved during an iteration. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { fc } from '../../../../test/support/fast-check.ts';
@@ -29,7 +29,7 @@ function walk(ladder: Ladder, at: (node: number) => void = () => undefined): num
 
 const position = fc.record({ tasks: fc.nat(5), room: fc.nat(63) });
 
-test('[PL51] iteration yields nodes in rank order after any sequence of insertions and removals', async () => {
+test('[PL51] iteration yields nodes sorted by load after any sequence of insertions and removals', async () => {
   const moves = fc.array(fc.tuple(fc.nat(40), fc.option(position, { nil: undefined })));
   await fc.assert(
     fc.property(moves, (steps) => {
@@ -71,7 +71,7 @@ test('[PL51] a node that moves to a later position during iteration is visited a
   );
 });
 
-test('[PL51] iteration skips the free-resource buckets that the mask excludes', () => {
+test('[PL51] iteration yields only the nodes in the requested free-resource buckets', () => {
   const ladder = new Ladder();
   [3, 40, 63].forEach((room, node) => ladder.file(node, 0, room));
   const place = newCursor();

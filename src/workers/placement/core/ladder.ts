@@ -1,29 +1,34 @@
 /**
- * A *ladder* keeps nodes sorted by load. It has one *rung* per number of active tasks, and each
- * rung has a set of nodes per *room* (a bucket of free resources, see `room.ts`). A *walk* iterates
- * in the order for a service that has no task yet: fewest tasks first, then most free resources,
- * then lowest node number.
+ * A *ladder* keeps nodes sorted by load. It has one *rung* for each number of active tasks. A rung
+ * groups its nodes by *room*: a bucket of free resources (see `room.ts`).
+ *
+ * Iterating over a ladder (a *walk*) yields the nodes with the fewest tasks first, then those with
+ * the most free resources, then the lowest node number. That is the order in which a service
+ * without tasks prefers them.
  */
 import { NumberSet, type SparePages } from './number-set.ts';
 import { highestRoom, type RoomMask, ROOMS } from './room.ts';
 
 /**
- * The position of an iteration over a ladder: the rung (task count), the room (free-resource
- * bucket), and the lowest node number not yet visited there. `set` caches that bucket's nodes once
- * one was returned, and is otherwise undefined or empty.
+ * The position of an iteration over nodes sorted by load.
+ *
+ * - `rung`: the task count of the nodes being visited.
+ * - `room`: their free-resource bucket.
+ * - `from`: the lowest node number in that bucket that has not been visited.
+ * - `set`: a cached reference to that bucket's nodes. Undefined or empty until one is visited.
  */
 export type Cursor = { rung: number; room: number; from: number; set: NumberSet | undefined };
 
-/** A ladder (nodes sorted by load), and the number of nodes in it. */
+/** A set of nodes sorted by load (`ladder`), and its size (`filed`). */
 export type Filed = { readonly ladder: Ladder; filed: number };
 
-/** The pool's bookkeeping of which ladder holds each node, as a leaf uses it. */
+/** The callbacks with which a search reads and updates the cache of eligible nodes (`Pool`). */
 export type Filing = {
-  /** Whether the node may be chosen, which means that it is in a ladder. */
+  /** Whether the node may be chosen. Only such nodes are kept in a `Ladder`. */
   readonly isEligible: (node: number) => boolean;
   /** Called when a node has too few free resources for the tasks of the search. */
   readonly refuse: (node: number, leaf: Filed) => void;
-  /** Moves a node to its current position in the ladder, if its load changed. True if it moved. */
+  /** Re-sorts a node if its task count or free resources changed. Returns whether it moved. */
   readonly refile: (node: number, leaf: Filed) => boolean;
 };
 
@@ -48,7 +53,7 @@ class Rung {
 export class Ladder {
   readonly #rungs: (Rung | undefined)[] = [];
   readonly #spare: SparePages = [];
-  /** A lower bound on the task count of the nodes in the ladder, where iteration starts. */
+  /** No node here has fewer tasks than this, so iteration starts at this task count. */
   #lowest = 0;
 
   file(node: number, tasks: number, room: number): void {
@@ -74,7 +79,7 @@ export class Ladder {
     if (rung.low === 0 && rung.high === 0) this.#rungs[tasks] = undefined;
   }
 
-  /** Moves the cursor to the start of the ladder. */
+  /** Moves the cursor to the start, before the least loaded node. */
   start(place: Cursor): void {
     while (this.#lowest < this.#rungs.length && this.#rungs[this.#lowest] === undefined) {
       this.#lowest++;
@@ -83,9 +88,9 @@ export class Ladder {
   }
 
   /**
-   * Returns the next node whose free-resource bucket is in `within`, or -1 at the end. Pass the
-   * same mask for the whole iteration. Between calls, nodes may be removed anywhere, and inserted
-   * at positions that the cursor has not reached.
+   * Returns the next node whose free-resource bucket is in the set `within`, or -1 at the end. Pass
+   * the same `within` for the whole iteration. Between calls, nodes may be removed anywhere, and
+   * inserted at positions that the cursor has not reached.
    */
   next(place: Cursor, within: RoomMask): number {
     // The next node is usually in the same set as the previous one.

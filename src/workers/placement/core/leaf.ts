@@ -1,34 +1,43 @@
 /**
- * A leaf of a pool's decision tree: the nodes that are equal in all placement preferences.
+ * A leaf of the scheduler's decision tree (`pool.ts`): a group of nodes that the placement
+ * preferences do not distinguish.
  *
  * A search proceeds by *level*: first the nodes without a task of the service, then those with one,
  * and so on. Placing a task moves a node to a later level. There are two ways to visit a level's
- * nodes in rank order. One is to walk the ladder, which has all nodes in order, and skip those of
- * other levels; that suits a level that has most nodes, or when few are needed. The other is to
- * build a list of the level's nodes and sort it. A search thus costs about one step per task,
- * regardless of the number of tasks and nodes.
+ * nodes, best first:
+ *
+ * - Iterate over the *ladder*, which has all the leaf's nodes sorted by load, and skip the nodes of
+ *   other levels. This is faster if the level has most of the nodes, or if few nodes are needed.
+ * - Build a list of the level's nodes, and sort it.
+ *
+ * By choosing between them, a search costs about one step per task, however many tasks and nodes
+ * there are.
  */
 import { grownFloat64, grownInt32, Int32List, valueAt } from '../../../shared/kit/columns.ts';
 import type { Choice } from './choice.ts';
 import { type Filing, Ladder, newCursor } from './ladder.ts';
 import { nodeOfRank } from './order.ts';
 
-/** A leaf or fork, with the number of the service's active tasks on the nodes below it. */
+/**
+ * A vertex of the placement preferences' decision tree. `count` is the number of the service's
+ * active tasks on the nodes under that vertex.
+ */
 export type Counted = { count: number; readonly parent: Counted | undefined };
 
 const NOBODY = -1;
 
 /**
- * Skipping one node in a ladder walk takes about as long as counting this many with `countLevels`.
+ * A cost ratio: `countLevels` counts this many nodes in the time that an iteration by load needs to
+ * skip one.
  */
 const COUNTED_WHILE_PASSING = 8;
 
 export class Leaf {
   readonly parent: Counted | undefined;
-  /** The leaf's index in its pool. */
+  /** This leaf's index in its `Pool`'s array of leaves. */
   readonly index: number;
   readonly ladder = new Ladder();
-  /** The number of nodes in this leaf's ladder. The pool maintains it. */
+  /** The number of nodes in `ladder`. `Pool` keeps it up to date. */
   filed = 0;
   count = 0;
   /** The sort keys of the node that `peek` last returned: `grade` first, then `rank`. */
@@ -41,18 +50,18 @@ export class Leaf {
   #level = 0;
   #isOnLadder = false;
   /**
-   * How many nodes of the current level the ladder walk has yet to reach. It is only an upper bound
-   * until `#isCounted` is set.
+   * How many nodes with the current replica count the iteration over `ladder` has yet to reach. It
+   * is only an upper bound until `#isCounted` is set.
    */
   #unseen = 0;
   #isCounted = false;
   /** How many nodes with the current replica count were given a task. */
   #given = 0;
-  /** How many nodes the ladder walk has skipped because they have another replica count. */
+  /** How many nodes the iteration over `ladder` has skipped for having another replica count. */
   #passed = 0;
   /**
-   * Whether nodes with higher replica counts are kept in `#lists`. If not, the ladder is walked
-   * again to find them.
+   * Whether nodes with higher replica counts are kept in `#lists`. If not, the search finds them by
+   * iterating over `ladder` again.
    */
   #isListing = false;
   readonly #lists = new NodeLists();
@@ -93,8 +102,8 @@ export class Leaf {
     this.#isCounted = this.parent !== undefined;
     this.#passed = 0;
     this.#given = 0;
-    // Nodes per replica count are counted for the whole pool, which is of no use to a leaf that is
-    // only part of it. Such a leaf always uses lists.
+    // `Choice` counts nodes per replica count only across all leaves together. A leaf with a parent
+    // has only some of those nodes, so it cannot use the counts and always builds lists.
     this.#isListing = this.parent !== undefined;
     this.#lists.clear();
     this.#listed = 0;
@@ -105,9 +114,10 @@ export class Leaf {
   }
 
   /**
-   * Registers an eligible node that has a task of the service or is tainted. If no node is tainted,
-   * the search does not call this for a pool's only leaf, whose walk usually ends before the count
-   * matters.
+   * Registers an eligible node that has a task of the service or a failure penalty.
+   *
+   * The search skips this call if the tree has a single leaf and no node has a penalty. Such a
+   * search usually ends before it needs an exact `#unseen`.
    */
   addMarked(node: number, choice: Choice): void {
     this.#unseen--;
@@ -130,14 +140,14 @@ export class Leaf {
     } while (node === NOBODY && this.#nextLevel(choice));
     this.#candidate = node;
     if (node === NOBODY) return node;
-    // Only a parent fork reads `grade` and `rank`, so the root need not set them.
+    // Only a parent compares `grade` and `rank`, so the root need not set them.
     if (this.parent === undefined) return node;
     this.grade = choice.grade(node);
     this.rank = choice.rank(node);
     return node;
   }
 
-  /** Advances after the last peeked node was given a task. */
+  /** Call this after placing a task on the node that `peek` returned. */
   advance(): void {
     this.#placed = this.#candidate;
     this.#candidate = NOBODY;
@@ -169,17 +179,15 @@ export class Leaf {
   }
 
   /**
-   * Records that the ladder walk skipped a node, and counts the levels once that is cheaper than
-   * skipping more.
+   * Records that the iteration over `ladder` skipped a node. After many skips, counts the nodes per
+   * replica count, so that the iteration can stop at the last node that matters.
    */
   #pass(choice: Choice): void {
     this.#passed++;
     if (this.#passed * COUNTED_WHILE_PASSING > choice.markedCount) this.#count(choice);
   }
 
-  /**
-   * Counts the nodes per replica count, which gives the exact number without a task of the service.
-   */
+  /** Counts the nodes per replica count, once per search. That makes `#unseen` exact. */
   #count(choice: Choice): void {
     if (this.#isCounted) return;
     this.#isCounted = true;
@@ -215,7 +223,10 @@ export class Leaf {
     return this.#nextList(choice, this.#level + 1) || this.#nextTainted(choice);
   }
 
-  /** Stops walking the ladder, and puts the remaining nodes on lists by replica count. */
+  /**
+   * Groups the eligible nodes that have tasks of the service into one list per replica count. The
+   * search then reads these lists instead of iterating over all nodes by load.
+   */
   #makeLists(choice: Choice): void {
     this.#isListing = true;
     const { marked, links } = choice;
@@ -228,8 +239,8 @@ export class Leaf {
   }
 
   /**
-   * Sorts and starts the first list with a replica count of at least `from`; false if there is
-   * none.
+   * Takes the first list of nodes whose replica count is at least `from`, sorts it, and starts
+   * iterating over it. Returns false if there is no such list.
    */
   #nextList(choice: Choice, from: number): boolean {
     const level = this.#lists.next(from);
@@ -264,7 +275,10 @@ export class Leaf {
     this.#nodes = grownInt32(this.#nodes, length);
   }
 
-  /** Advances to the tainted nodes with the fewest failures; false if no tainted node is left. */
+  /**
+   * Advances to the nodes with the lowest remaining failure penalty. Returns false if no penalized
+   * node is left.
+   */
   #nextTainted(choice: Choice): boolean {
     if (this.#tainted.length === 0) return false;
     const tainted = [...this.#tainted.copy()];

@@ -1,7 +1,7 @@
 /**
  * Stores the nodes in parallel arrays indexed by node number: attributes (`facts`), free resources
  * and active task counts. A node without facts (not yet known, or removed) may still have tasks.
- * Changes that may let a rejected task fit are logged in the journal.
+ * Each change that may let a pending task fit is logged in `journal`.
  */
 import assert from 'node:assert/strict';
 import type { GenericClaim, NodeFacts } from '../../../shared/lanes/placement.ts';
@@ -12,7 +12,7 @@ import { bump, GenericInventory } from './generic-inventory.ts';
 import { Journal } from './journal.ts';
 import { roomOf } from './room.ts';
 
-/** Node numbers must be below this, because a rank packs the node number into its low digits. */
+/** Node numbers must be below this, because sort keys (`order.ts`) hold them in their low bits. */
 export const NODES_MAX = 1 << 22;
 
 export class NodeTable {

@@ -10,7 +10,7 @@ const PAGE_BITS = 10;
  */
 const PAGE_WORDS = 32;
 
-/** A pool of empty pages, shared between sets. */
+/** Empty pages that are kept for reuse, shared between sets. */
 export type SparePages = Int32Array[];
 
 /** The maximum number of empty pages kept for reuse. */

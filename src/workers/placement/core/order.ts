@@ -1,12 +1,12 @@
 /**
- * The complete order in which eligible nodes get tasks. Nodes that a task avoids (`Choice.avoid`) come
- * after all others.
+ * The complete order in which eligible nodes get tasks. Nodes that could not start the slot's
+ * earlier tasks (`Choice.avoid`) come after all others.
  *
  * 1. The service's preferences, outermost first. Each splits the nodes into branches, and
  *    `branchRank` picks one. Ties go to the branch with the better node.
- * 2. Within a branch, the nodes with the fewest failures, if any is tainted (`Choice.taint`).
- * 3. The service's task count on the node and then `evenRank`, to spread tasks; or `packedRank`, to
- *    pack them.
+ * 2. Within a branch, the lowest penalty for recent task failures (`Choice.taint`).
+ * 3. To spread tasks: the service's task count on the node, and then `evenRank`. To pack tasks:
+ *    `packedRank`.
  *
  * The order is deterministic: the lower node number breaks ties. Lower ranks are better.
  */
@@ -19,7 +19,7 @@ const TASKS_MAX = 2 ** 20;
 
 /**
  * The sort key for spreading: fewer active tasks of all services, then more free resources. Lower
- * is better. A ladder holds nodes in this order.
+ * is better. `Ladder` keeps nodes in this order.
  */
 export function evenRank(nodes: NodeTable, node: number): number {
   return (nodes.activeTasks(node) * ROOMS + ROOMS - 1 - nodes.room(node)) * NODES_MAX + node;
@@ -35,7 +35,7 @@ export function packedRank(nodes: NodeTable, node: number): number {
   return (room * TASKS_MAX + TASKS_MAX - 1 - tasks) * NODES_MAX + node;
 }
 
-/** Extracts the node number from a rank. */
+/** Extracts the node number from a result of `evenRank` or `packedRank`. */
 export const nodeOfRank = (rank: number): number => rank - Math.floor(rank / NODES_MAX) * NODES_MAX;
 
 /** The keys of an affinity preference's two branches: nodes that match it, and all others. */
@@ -43,10 +43,10 @@ export const LIKED = 'liked';
 export const OTHER = 'other';
 
 /**
- * The sort key of a branch; lower is better. A spread preference picks the branch with the fewest
- * tasks, and an affinity picks the matching branch.
+ * The sort key of a group of nodes under one preference; lower is better. A spread preference picks
+ * the group with the fewest tasks, and an affinity picks the matching group.
  *
- * @param tasks the service's tasks in the branch
+ * @param tasks the number of the service's tasks in the group
  */
 export const branchRank = (by: Level['by'], value: string, tasks: number): number =>
   by === 'label' ? tasks : Number(value !== LIKED);

@@ -1,6 +1,7 @@
 /**
- * A leaf for the `pack` preference, which fills one node after another. A new task only improves
- * its node's rank, so that node stays on top of the heap until it is full.
+ * A leaf of the scheduler's decision tree for the `pack` preference, which fills one node after
+ * another. Its nodes form a heap. A new task only improves its node's rank, so that node stays on
+ * top until it is full.
  */
 import { valueAt } from '../../../shared/kit/columns.ts';
 import type { Choice } from './choice.ts';
@@ -11,10 +12,10 @@ import { ALL_ROOMS } from './room.ts';
 
 export class PackedLeaf {
   readonly parent: Counted | undefined;
-  /** The leaf's index in its pool. */
+  /** This leaf's index in its `Pool`'s array of leaves. */
   readonly index: number;
   readonly ladder = new Ladder();
-  /** The number of nodes in this leaf's ladder. The pool maintains it. */
+  /** The number of nodes in `ladder`. `Pool` keeps it up to date. */
   filed = 0;
   count = 0;
   /** The sort keys of the node that `peek` last returned: its failure penalty, then its rank. */
@@ -40,7 +41,7 @@ export class PackedLeaf {
     this.#isMade = false;
   }
 
-  /** Does nothing, because a packed leaf examines all its nodes anyway. */
+  /** Does nothing. Unlike `Leaf`, this class examines all its nodes in every search. */
   addMarked(): void {}
 
   /** The best node that may be given a task, or -1. */
@@ -64,7 +65,7 @@ export class PackedLeaf {
     return -1;
   }
 
-  /** Advances after the last peeked node was given a task. */
+  /** Counts a task that was placed on the node that `peek` returned. */
   advance(): void {
     this.count++;
   }

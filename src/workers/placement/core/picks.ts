@@ -1,12 +1,12 @@
-/** A search's result: one node per task of a shape, in the order found. */
+/** The result of a search for a service's tasks: one node per task, in the order found. */
 import { Int32List } from '../../../shared/kit/columns.ts';
 import type { GenericClaim } from '../../../shared/lanes/placement.ts';
 
 export class Picks {
   readonly nodes = new Int32List();
-  /** For each task, the index of the tally entry in which it is already counted. */
+  /** For each task, the index of the `Tally` entry (service and node) that already counts it. */
   readonly entries = new Int32List();
-  /** The generic resources that each task gets; empty where the profile asks for none. */
+  /** The generic resources that each task gets. Empty if the tasks request none. */
   readonly claims: (readonly GenericClaim[])[] = [];
 
   get length(): number {

@@ -40,8 +40,8 @@ const PROFILES = [
 ] as const;
 
 /**
- * A few busy services are picked often, so they accumulate tasks. The others are mostly new when
- * picked.
+ * Tests pick a few of these services often, so those accumulate tasks. The others usually have no
+ * task when they are picked.
  */
 const SERVICES = 60;
 const BUSY_SERVICES = 5;
@@ -323,7 +323,7 @@ class Pair {
   }
 }
 
-test('[PL50] the scheduler makes the same decisions as the oracle, and explains each task that it cannot place', async () => {
+test('[PL50] the scheduler makes the same decisions as the brute-force reference, and explains each task that it cannot place', async () => {
   await fc.assert(
     fc.property(
       fc.array(facts, { minLength: NODES, maxLength: NODES }),

@@ -28,7 +28,8 @@ class Bench {
   }
 
   /**
-   * Registers a shape with this profile, for the given service or a new one. Returns its number.
+   * Registers a service version with these placement requirements, and returns its number. Without
+   * `service`, it belongs to a new service.
    */
   shape(init: Partial<Profile> = {}, service?: number): number {
     const shape = this.#shapes++;
@@ -129,7 +130,7 @@ test('[PL1] a node whose Docker Engine is down is refused with that reason', () 
   assert.equal(outcome({}, [down]), 'no suitable node (Docker Engine is down on 1 node)');
 });
 
-test('[PL76] a task goes only to a node that has its data, and only that node counts in its pending reason', () => {
+test('[PL76] a task goes only to the node that has its data, and its pending reason ignores the other nodes', () => {
   const home = nodeFacts({ memoryBytes: 100 }, { id: 'home' });
   const others = [nodeFacts(), nodeFacts({ available: false })];
   assert.equal(outcome({ homes: ['home'] }, [...others, home]), 2);
@@ -211,7 +212,7 @@ test('[PL4] a node that reports the runtime "none" gets no task', () => {
   assert.equal(outcome({}, [none, nodeFacts()]), 1);
 });
 
-test('[PL5] a node must satisfy all constraints, unless one does not parse', () => {
+test('[PL5] a node must satisfy all constraints, but all are ignored if any has a syntax error', () => {
   const east = nodeFacts({}, { labels: { zone: 'east' } });
   assert.equal(outcome({ constraints: ['node.labels.zone==east'] }, [nodeFacts(), east]), 1);
   assert.equal(
@@ -339,7 +340,7 @@ test('[PL11] five failures in five minutes make a node the last choice', () => {
   assert.deepEqual(bench.decide(), [0], 'five minutes later it is forgotten');
 });
 
-test('[PL11] failures of preassigned tasks do not count against a node, nor do failures from before it was removed', () => {
+test('[PL11] a node is not penalized for failures of preassigned tasks, and removing a node clears its failures', () => {
   const bench = new Bench([nodeFacts(), nodeFacts()]);
   const shape = bench.shape({}, 7);
   for (let failures = 0; failures < 6; failures++) {
@@ -358,7 +359,7 @@ test('[PL11] failures of preassigned tasks do not count against a node, nor do f
   assert.deepEqual(bench.decide(), [0]);
 });
 
-test('[PL11] of two nodes with many failures the one with fewer is chosen, also across spread branches', () => {
+test('[PL11] of two nodes with many failures, the one with fewer is chosen, even if a spread preference puts them in different groups', () => {
   const zones = ['a', 'b'].map((zone) => nodeFacts({}, { labels: { zone } }));
   for (const preferences of [[], ['node.labels.zone']]) {
     const bench = new Bench(zones);
@@ -408,7 +409,7 @@ test('[PL13] a spread preference balances tasks over label values first, and the
   assert.deepEqual(sorted(bench.decide()), [0, 1, 2, 2]);
 });
 
-test('[PL84] tasks on an unavailable node still count for its spread branch', () => {
+test("[PL84] tasks on an unavailable node still count when spreading over that node's label value", () => {
   const zones = ['a', 'a', 'b'].map((zone) => nodeFacts({}, { labels: { zone } }));
   const bench = new Bench(zones);
   const shape = bench.shape({ preferences: ['node.labels.zone'] }, 7);
@@ -418,7 +419,7 @@ test('[PL84] tasks on an unavailable node still count for its spread branch', ()
   assert.deepEqual(bench.decide(), [2, 2, 2, 1]);
 });
 
-test('[PL13] of spread branches with equally many tasks, the one with the better node is chosen', () => {
+test('[PL13] if two values of a spread label have equally many tasks, the value with the better node gets the next', () => {
   const zones = ['a', 'b', 'c'].map((zone) => nodeFacts({}, { labels: { zone } }));
   const bench = new Bench(zones);
   for (let service = 0; service < 6; service++) {
@@ -427,7 +428,7 @@ test('[PL13] of spread branches with equally many tasks, the one with the better
   assert.deepEqual(bench.decide(), [0, 1, 2, 0, 1, 2]);
 });
 
-test('[PL14] a full spread branch gives its share to the others, and unknown spread descriptors are ignored', () => {
+test('[PL14] if the nodes with one value of a spread label are full, the others get the tasks, and unknown spread descriptors are ignored', () => {
   const small = nodeFacts({ nanoCpus: 1e9 }, { engineLabels: { rack: 'a' } });
   const bench = new Bench([small, nodeFacts({}, { engineLabels: { rack: 'b' } }), nodeFacts()]);
   const preferences = ['node.hostname', 'engine.labels.rack', 'nonsense'];
@@ -651,7 +652,7 @@ test('[PL30] a stopping task keeps its reservations until it is gone', () => {
   assert.equal(bench.placer.activeTasks(0), 1);
 });
 
-test('[PL53] a service on most nodes gets new tasks where it has the fewest, then on the least loaded node', () => {
+test('[PL53] if most nodes already run a service, its new task goes to the node with the fewest of its tasks, then to the least loaded', () => {
   const bench = new Bench(Array.from({ length: 9 }, () => nodeFacts()));
   const shape = bench.shape();
   bench.place(shape, 8);
@@ -710,7 +711,7 @@ test('an invalid message from the main thread throws', () => {
   assert.throws(() => bench.node(1 << 22, nodeFacts()));
 });
 
-test('[PL56] a search for a service resumes in the next pass, and restarts if the nodes have changed', () => {
+test("[PL56] the search for a service's nodes resumes in the next scheduling pass, and restarts if the nodes have changed", () => {
   const cluster = Array.from({ length: 5 }, () => nodeFacts({ nanoCpus: 3e9 }));
   const bench = new Bench(cluster);
   const service = 7;
@@ -752,7 +753,7 @@ test('[PL10] a service is spread evenly while the cluster grows node by node', (
   for (const half of [nodes.slice(0, 100), nodes.slice(100)]) assert.equal(new Set(half).size, 100);
 });
 
-test('[PL18] a task avoids the nodes that could not start its predecessors, whatever its preferences', () => {
+test("[PL18] a retried task avoids the nodes that could not start its slot's earlier tasks, whatever its placement preferences", () => {
   const zones = ['a', 'b', 'c'].map((zone) => nodeFacts({}, { labels: { zone } }));
   for (const preferences of [
     [],
@@ -775,7 +776,7 @@ test('[PL18] a task avoids the nodes that could not start its predecessors, what
   }
 });
 
-test('[PL18] only the retried task avoids a node, and any number of retried tasks is placed in one pass', () => {
+test('[PL18] only the retried task avoids the node where its slot failed, and one pass places any number of retried tasks', () => {
   const bench = new Bench([nodeFacts(), nodeFacts()]);
   const shape = bench.shape();
   const avoid = (task = -1): void =>
@@ -788,7 +789,7 @@ test('[PL18] only the retried task avoids a node, and any number of retried task
 
 const withDisk = (name: string): NodeFacts => nodeFacts({ plugins: [{ type: 'Disk', name }] });
 
-test('[PL82] a node without disk space takes tasks again when it has some', () => {
+test('[PL82] a node whose disk was full takes tasks again once it has free space', () => {
   const full = withDisk('docker full');
   assert.equal(outcome({}, [full, withDisk('state full'), withDisk('state low')]), 2);
   assert.equal(outcome({ dataNode: full.subject.id }, [full]), 0);

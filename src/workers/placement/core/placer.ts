@@ -69,16 +69,20 @@ import { Tally } from './tally.ts';
 import { TASK, TaskTable } from './task-table.ts';
 import { WaitingList } from './waiting-list.ts';
 
-/** The number of the queue for preassigned tasks. The shapes' queues have the numbers after it. */
+/**
+ * The number of the queue for preassigned tasks. Higher numbers belong to the queues of waiting
+ * tasks, one per service version.
+ */
 const CONFIRMING = 0;
 
-/** The maximum number of tasks placed in one scheduling pass (a *turn*). */
+/** The maximum number of tasks that one scheduling pass places. */
 const DECISIONS_MAX = 65_536;
 
 /**
- * How many tasks of a shape may avoid their predecessors' nodes in one scheduling pass. Each needs
- * its own search. When more fail at once, either the service is at fault, or the failure log
- * already penalizes the nodes.
+ * A retried task avoids the nodes that could not start its slot's earlier tasks, which needs a
+ * search of its own. This limits such searches per service version and scheduling pass; further
+ * tasks are placed normally. When more tasks fail at once, either the service is at fault, or
+ * `FailureLog` already penalizes the nodes.
  */
 const AVOIDING_MAX = 100;
 
@@ -103,28 +107,26 @@ export class Placer {
   readonly #tasks = new TaskTable();
   readonly #shapes = new Shapes();
   readonly #tally = new Tally();
-  /**
-   * Counts the tasks that are being replaced per service and node, as `#tally` does the active
-   * ones.
-   */
+  /** The number of tasks that are being replaced, per service and node. `#tally` omits them. */
   readonly #leaving = new Tally();
   readonly #failures = new FailureLog();
-  /** By task: the nodes that could not start its predecessors. */
+  /** For each retried task, the nodes that could not start its slot's earlier tasks. */
   readonly #avoided = new Map<number, Int32Array>();
   readonly #holdings: Holdings;
   readonly #search: Search;
   readonly #explainer: Explainer;
   /**
-   * The journal position up to which all preassigned tasks were checked; -1 after a new one
-   * arrives.
+   * The position in the log of node changes up to which all preassigned tasks were checked. It is
+   * reset to -1 when another preassigned task is queued.
    */
   #confirmedTo = -1;
   readonly #waiting = new WaitingList();
   /**
-   * Shapes whose last waiting task was removed. They stay in `#waiting` until the next pass ends.
+   * The service versions whose last waiting task was removed. They stay in `#waiting` until the
+   * next scheduling pass ends.
    */
   readonly #emptied = new Int32List();
-  /** The shapes visited in this scheduling pass whose tasks fit no node. */
+  /** The service versions whose tasks fit no node in this scheduling pass. */
   readonly #stuck = new Int32List();
   readonly #placedTasks = new Int32List();
   readonly #placedNodes = new Int32List();
@@ -230,7 +232,7 @@ export class Placer {
     this.#wait(shapes);
   }
 
-  /** Called after tasks of these shapes were queued. */
+  /** Adds service versions to the waiting list. Call it after queueing their tasks. */
   #wait(shapes: Int32Array): void {
     this.#explainer.waits(shapes);
     this.#waiting.add(shapes);
@@ -340,7 +342,8 @@ export class Placer {
   /**
    * Confirms a task on its preassigned node if it fits.
    *
-   * @returns the filter that the node fails, or `PASSES`, also if the node is not known yet
+   * @returns the index of the filter that rejects the node. `PASSES` means that there is nothing to
+   * report: the task was confirmed, or the node is not known yet.
    */
   #confirmOne(task: number, node: number): number {
     const shape = this.#tasks.shape(task);
@@ -360,7 +363,7 @@ export class Placer {
   }
 
   /**
-   * Places the waiting tasks, shape by shape.
+   * Places the waiting tasks, one service version at a time.
    *
    * @returns whether it stopped at `decisionsMax` with tasks left that may fit a node
    */
@@ -400,7 +403,9 @@ export class Placer {
     this.#emptied.clear();
   }
 
-  /** Whether the shape's tasks fitted no node in an earlier search, and still fit none. */
+  /**
+   * Whether this service version's tasks fitted no node in an earlier search, and still fit none.
+   */
   #isHopeless(shape: number): boolean {
     const { head } = this.#nodes.journal;
     const exhaustedAt = this.#shapes.exhaustedAt(shape);
@@ -413,11 +418,12 @@ export class Placer {
     return isHopeless;
   }
 
-  /** Records that no node can currently take a task of the shape. */
+  /** Records that no node can currently take a task of this service version. */
   #exhaust(shape: number): void {
     const head = this.#nodes.journal.read();
     this.#shapes.setExhaustedAt(shape, head);
-    // Without a replica limit, no node fits any other service with the same profile either.
+    // Without a replica limit, the result holds for every service with the same placement
+    // requirements.
     const profile = this.#shapes.profile(shape);
     if (profile.replicasMax === Infinity) profile.exhaustedAt = head;
   }
@@ -437,10 +443,7 @@ export class Placer {
     return placed + this.#placeFirst(shape, nowMs, limit - placed);
   }
 
-  /**
-   * Counts the queued tasks from `first` up to the next one that must avoid its predecessors'
-   * nodes.
-   */
+  /** Counts the queued tasks from `first` up to the next task that has nodes to avoid. */
   #countUntilAvoiding(first: number, limit: number): number {
     let count = 0;
     for (let task = first; count < limit && !this.#avoided.has(task); count++)
@@ -448,7 +451,7 @@ export class Placer {
     return count;
   }
 
-  /** Places the first tasks of the shape's queue in one search. */
+  /** Places up to `limit` tasks from the front of a service version's queue, in one search. */
   #placeFirst(shape: number, nowMs: number, limit: number, avoided?: Int32Array): number {
     if (limit === 0) return 0;
     if (limit === 1 && avoided === undefined && this.#search.isLone(shape))

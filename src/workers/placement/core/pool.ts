@@ -1,14 +1,15 @@
 /**
- * A *pool* holds the nodes whose attributes pass a profile's filters, as a decision tree with one
- * level per placement preference. Each leaf keeps its nodes sorted in a ladder (`ladder.ts`).
- * Profiles that differ only in their reservations share a pool.
+ * A *pool* caches the nodes whose attributes pass the filters of a *profile* (a task spec's
+ * placement requirements). It is a decision tree with one level per placement preference, and each
+ * leaf keeps its nodes sorted by load (`ladder.ts`). Profiles that differ only in their
+ * reservations share a pool.
  *
- * A *narrow* pool serves profiles with equal reservations, and omits nodes with too few free
+ * A *narrow* pool serves only profiles with equal reservations. It omits nodes with too few free
  * resources, so that searches do not skip the same full nodes repeatedly.
  *
- * A pool is updated lazily. A node that got fuller is repositioned when a search reaches it, and
- * other changes are read from the journal on the pool's next use. A placement thus costs nothing in
- * other pools.
+ * A pool is updated lazily. A node that got fuller is re-sorted when a search reaches it, and other
+ * changes are read from the log of node changes (`journal.ts`) on the pool's next use. So placing a
+ * task costs nothing in other pools.
  */
 import assert from 'node:assert/strict';
 import {
@@ -28,7 +29,7 @@ import { PackedLeaf } from './packed-leaf.ts';
 
 /** The value in `#leafOf` for an unknown node. */
 const NOWHERE = -1;
-/** The value in `#rung` for a node that is in no ladder, and so cannot be chosen. */
+/** The value in `#rung` for a node that is not eligible. */
 const UNFILED = -1;
 
 export type PoolKind = {
@@ -44,11 +45,11 @@ export class Pool {
   readonly #kind: PoolKind;
   /** For each node, the first filter on node attributes that it fails, or `PASSES`. */
   #verdicts = new Uint8Array(0);
-  /** Each node's leaf, by its index among the leaves. */
+  /** For each node, the index in `#leaves` of the leaf that it belongs to. */
   #leafOf = new Int32Array(0);
   /**
-   * Each node's position in its leaf's ladder: its task count (rung) and free-resource bucket
-   * (room).
+   * The task count (`#rung`) and free-resource bucket (`#room`) under which each node was last
+   * sorted.
    */
   #rung = new Int32Array(0);
   #room = new Uint8Array(0);
@@ -60,7 +61,7 @@ export class Pool {
    * computed.
    */
   #factsAge = new Int32Array(0);
-  /** Journal position up to which the pool has read; -1 before the first time. */
+  /** The position up to which the log of node changes was applied; -1 before the first `sync`. */
   #readTo = -1;
 
   constructor(nodes: NodeTable, profile: CompiledProfile, kind: PoolKind) {
@@ -74,18 +75,20 @@ export class Pool {
     return this.#root;
   }
 
-  /** How many nodes may be chosen, as far as the pool knows. */
+  /** How many nodes may be chosen, according to this cache. */
   get eligible(): number {
     return this.#eligible;
   }
 
-  /** The leaf of a pool without preferences. */
+  /**
+   * The root of the decision tree, which is a single leaf if there are no placement preferences.
+   */
   get onlyLeaf(): Leaf {
     if (!(this.#root instanceof Leaf)) assert.fail('the pool must not have branches');
     return this.#root;
   }
 
-  /** Applies all changes since the pool was last used. */
+  /** Applies all node changes since the last call. */
   sync(): void {
     const { journal } = this.#nodes;
     if (this.#readTo === journal.head) return;
@@ -100,17 +103,17 @@ export class Pool {
     return this.#verdicts[node] ?? PASSES;
   }
 
-  /** The leaf that a known node belongs to, eligible or not. */
+  /** The leaf of the decision tree that a known node belongs to, whether or not it is eligible. */
   leafOf(node: number): Leaf | PackedLeaf | undefined {
     return this.#leaves[this.#leafOf[node] ?? NOWHERE];
   }
 
-  /** Whether the node may be chosen, as far as the pool knows. */
+  /** Whether the node may be chosen, according to this cache. */
   isEligible(node: number): boolean {
     return (this.#rung[node] ?? UNFILED) !== UNFILED;
   }
 
-  /** Moves a node to its current position in the ladder, if its load changed. True if it moved. */
+  /** Re-sorts a node if its task count or free resources changed. Returns whether it moved. */
   refile(node: number, leaf: Filed): boolean {
     const rung = this.#rung[node] ?? UNFILED;
     const room = this.#room[node] ?? 0;
@@ -125,7 +128,8 @@ export class Pool {
   }
 
   /**
-   * Called for a node with too few free resources. A narrow pool omits it until the node changes.
+   * Called for a node with too few free resources. If this pool omits full nodes (`isNarrow`), it
+   * drops the node until the node changes.
    */
   refuse(node: number, leaf: Filed): void {
     if (!this.#kind.isNarrow) return;
@@ -158,7 +162,7 @@ export class Pool {
     }
   }
 
-  /** Recomputes a node's leaf and position. */
+  /** Recomputes whether a node is eligible, and where it belongs in the decision tree. */
   #take(node: number): void {
     const rung = this.#rung[node] ?? UNFILED;
     const before = this.leafOf(node);

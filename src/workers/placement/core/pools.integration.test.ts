@@ -1,4 +1,7 @@
-/** Tests which pool a profile gets, and that a narrow pool omits full nodes. */
+/**
+ * Tests which cached set of eligible nodes (`Pool`) a task spec gets, and when that set omits full
+ * nodes.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { longTest } from '../../../../test/support/long.ts';
@@ -15,7 +18,7 @@ function table(nodes: number, nanoCpus: (node: number) => number): NodeTable {
   return made;
 }
 
-test('[PL51] profiles that differ only in their reservations and host ports share a pool', () => {
+test('[PL51] task specs that differ only in reservations and host ports share one cached set of eligible nodes', () => {
   const pools = new Pools(table(3, () => 1e9));
   const small = compileProfile(profile({ nanoCpus: 1 }));
   const large = compileProfile(profile({ nanoCpus: 2, hostPorts: [80] }));
@@ -24,7 +27,7 @@ test('[PL51] profiles that differ only in their reservations and host ports shar
   assert.notEqual(pools.get(small), pools.get(other));
 });
 
-test('[PL52] a profile whose searches often reach full nodes gets a pool without them', () => {
+test('[PL52] a task spec whose searches often visit full nodes gets a cached node set that omits them', () => {
   const nodes = table(4, (node) => (node === 3 ? 1e9 : 100));
   const pools = new Pools(nodes);
   const asking = compileProfile(profile({ nanoCpus: 200 }));
@@ -45,16 +48,19 @@ test('[PL52] a profile whose searches often reach full nodes gets a pool without
   assert.equal(narrow.isEligible(1), true);
 });
 
-longTest('[PL52] the least recently used pool is evicted when the cache is full', () => {
-  const nodes = new NodeTable();
-  nodes.ensure(1_100_000);
-  const pools = new Pools(nodes);
-  const first = compileProfile(profile({ runtime: 'first' }));
-  const before = pools.get(first);
-  for (let other = 0; other < 15; other++)
-    pools.get(compileProfile(profile({ runtime: `${other}` })));
-  assert.equal(pools.get(first), before);
-  for (let other = 15; other < 31; other++)
-    pools.get(compileProfile(profile({ runtime: `${other}` })));
-  assert.notEqual(pools.get(first), before);
-});
+longTest(
+  '[PL52] the least recently used set of eligible nodes is evicted when the cache is full',
+  () => {
+    const nodes = new NodeTable();
+    nodes.ensure(1_100_000);
+    const pools = new Pools(nodes);
+    const first = compileProfile(profile({ runtime: 'first' }));
+    const before = pools.get(first);
+    for (let other = 0; other < 15; other++)
+      pools.get(compileProfile(profile({ runtime: `${other}` })));
+    assert.equal(pools.get(first), before);
+    for (let other = 15; other < 31; other++)
+      pools.get(compileProfile(profile({ runtime: `${other}` })));
+    assert.notEqual(pools.get(first), before);
+  },
+);

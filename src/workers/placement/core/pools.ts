@@ -1,7 +1,10 @@
 /**
- * An LRU cache of pools, keyed by a profile's filters and preferences. Once a profile's searches
- * have skipped as many full nodes as the cluster has nodes, it gets a narrow pool, which omits them
- * and costs no more than that to build. A flat pool ignores preferences.
+ * An LRU cache of *pools* (sets of eligible nodes, see `pool.ts`), keyed by a task spec's filters
+ * and preferences. There are two special kinds:
+ *
+ * - A *flat* pool ignores the preferences.
+ * - A *narrow* pool omits full nodes. A task spec gets one after its searches have skipped as many
+ *   full nodes as the cluster has nodes, because building it costs no more than that.
  */
 import type { CompiledProfile } from './compiled-profile.ts';
 import type { NodeTable } from './node-table.ts';
@@ -28,8 +31,8 @@ export class Pools {
   readonly #nodes: NodeTable;
   readonly #byKey = new Map<string, Kept>();
   /**
-   * Each profile's last pool, with and without its preferences. These save a look-up by the long
-   * cache key.
+   * The last pool returned by `get` (`#trees`) and by `flat` (`#flats`) for each profile. These
+   * save a lookup by the long cache key.
    */
   readonly #trees = new WeakMap<CompiledProfile, Kept>();
   readonly #flats = new WeakMap<CompiledProfile, Kept>();
@@ -39,7 +42,7 @@ export class Pools {
     this.#nodes = nodes;
   }
 
-  /** The pool of a profile, up to date. */
+  /** Returns the up-to-date set of nodes that are eligible for these placement requirements. */
   get(profile: CompiledProfile): Pool {
     if (profile.prefersNothing) return this.flat(profile);
     const { levels, isPacked } = profile;
@@ -53,7 +56,7 @@ export class Pools {
     return this.#use(kept);
   }
 
-  /** The up-to-date pool of a profile, ignoring its preferences. */
+  /** Like `get`, but ignores the placement preferences, so that all nodes are in one group. */
   flat(profile: CompiledProfile): Pool {
     const isNarrow = this.#isNarrow(profile);
     let kept = this.#flats.get(profile);

@@ -11,7 +11,7 @@ function has(mask: { low: number; high: number }, room: number): boolean {
   return ((room < 32 ? mask.low >>> room : mask.high >>> (room - 32)) & 1) === 1;
 }
 
-test("[PL62] a node that fits a request is in a free-resource bucket that the request's mask includes", async () => {
+test('[PL62] the free-resource buckets searched for a reservation include every node that fits it', async () => {
   await fc.assert(
     fc.property(
       nanoCpus,
@@ -26,7 +26,7 @@ test("[PL62] a node that fits a request is in a free-resource bucket that the re
   );
 });
 
-test("[PL62] a request's mask excludes the buckets with too few free resources", () => {
+test('[PL62] the buckets searched for a reservation exclude those with too few free resources', () => {
   assert.equal(roomOf(-1, -1), 0);
   assert.equal(roomOf(249_999_999, 0), 0);
   assert.equal(roomOf(250_000_000, 268_435_456), 9);
@@ -37,7 +37,7 @@ test("[PL62] a request's mask excludes the buckets with too few free resources",
   assert.deepEqual(roomsFor(0, 0), { low: -1, high: -1 });
 });
 
-test('highestRoom returns the highest bucket of a mask that is not above a given one', async () => {
+test('highestRoom returns the highest set bit of a 64-bit mask at or below a given position', async () => {
   await fc.assert(
     fc.property(fc.integer(), fc.integer(), fc.integer({ min: -1, max: 63 }), (low, high, from) => {
       let expected = -1;

@@ -1,8 +1,8 @@
 /**
  * A *room* is a node's free resources, rounded to one of 64 buckets: 8 steps of CPU by 8 of memory,
- * each step twice the previous. A node in a lower step than a request cannot fit it, so whole
- * groups of full nodes are skipped unexamined. Rooms also break ties between nodes with equal task
- * counts: the higher room wins.
+ * each step twice the previous. If a node's step is below that of a reservation, the reservation
+ * cannot fit, so a search skips whole buckets of full nodes. Rooms also break ties between nodes
+ * with equal task counts: the higher room wins.
  */
 
 const CPU_UNIT_NANOS = 250_000_000;
@@ -13,7 +13,7 @@ const UNITS_MAX = 2 ** (STEP_MAX - 1);
 
 export const ROOMS = 64;
 
-/** 0 below one unit, then a step each time the amount doubles, at most 7. */
+/** Maps an amount to a logarithmic scale: 0 below one unit, plus 1 per doubling, up to 7. */
 function step(amount: number, unit: number): number {
   if (amount >= unit * UNITS_MAX) return STEP_MAX;
   return amount < unit ? 0 : 32 - Math.clz32(amount / unit);

@@ -27,13 +27,14 @@ export class Search {
   readonly #choice: Choice;
   readonly #picks = new Picks();
   /**
-   * The last search's pool, while that search can be resumed, and the node table's version after
-   * it.
+   * The eligible nodes of the last search; undefined once that search cannot be resumed. `#version`
+   * is the node table's version after that search.
    */
   #pool: Pool | undefined;
   #version = -1;
   /**
-   * The state of the last `runLone`: its profile, its pool, and the node table's version after it.
+   * What the last `runLone` used, so that the next call can resume its iteration: the placement
+   * requirements, the eligible nodes, and the node table's version afterwards.
    */
   #loneProfile: CompiledProfile | undefined;
   #loneIn: Pool | undefined;
@@ -59,7 +60,9 @@ export class Search {
     this.#choice = new Choice(state.nodes, state.tally, state.leaving);
   }
 
-  /** Picks nodes for up to `limit` tasks of the shape: fewer when no node can take another. */
+  /**
+   * Picks nodes for up to `limit` tasks of a service version; fewer if no node can take another.
+   */
   run(shape: number, nowMs: number, limit: number, avoided?: Int32Array): Picks {
     const picks = this.#picks;
     const nodes = this.#nodes;
@@ -71,8 +74,8 @@ export class Search {
     while (picks.length < limit) {
       const node = root.peek();
       if (node < 0) break;
-      // Another branch has just used these host ports on a node of the same host, so restart the
-      // search.
+      // This search has just placed a task on another node of the same host, which took these host
+      // ports. Restart the search without this node.
       if (!nodes.portsFree(node, profile.hostPorts)) {
         ({ root } = this.#begin(shape, { nowMs, tasks: limit - picks.length, avoided }));
         continue;
@@ -86,7 +89,10 @@ export class Search {
     return picks;
   }
 
-  /** Whether the fast path applies: the service has no placed task to spread from or pack with. */
+  /**
+   * Whether the fast path `runLone` applies: the service has no placed task, no recorded failure,
+   * and no `pack` or affinity preference.
+   */
   isLone(shape: number): boolean {
     const service = this.#shapes.service(shape);
     const isAlone = this.#tally.first(service) < 0 && this.#leaving.first(service) < 0;
@@ -94,10 +100,11 @@ export class Search {
   }
 
   /**
-   * Picks a node for one task of a shape for which `isLone` holds. All spread branches are then
-   * equal, so the best node is the first in the ladder that fits. The next task with the same
-   * profile resumes the iteration: a node that got a task now ranks later, and one that did not fit
-   * still does not.
+   * The fast path for a service's first task (see `isLone`). Spread preferences make no difference
+   * yet, so it picks the least loaded node that fits.
+   *
+   * The next call with the same placement requirements resumes the iteration over the nodes. That
+   * is safe: a node that got a task now ranks later, and a node that did not fit still does not.
    *
    * @returns the node (see also `loneEntry` and `loneClaims`), or -1 if none fits
    */
@@ -123,7 +130,7 @@ export class Search {
     return node;
   }
 
-  /** The tally entry that counts the task that `runLone` last placed. */
+  /** The index of the `Tally` entry that counts the task last placed by `runLone`. */
   get loneEntry(): number {
     return this.#loneEntry;
   }
@@ -134,8 +141,8 @@ export class Search {
   }
 
   /**
-   * Whether any node that changed since the shape last fitted nowhere can take one of its tasks
-   * now.
+   * Whether a task of this service version, which fitted no node earlier, may fit now. Only the
+   * nodes that have changed since then are checked.
    */
   mayFit(shape: number): boolean {
     const { journal } = this.#nodes;
@@ -149,14 +156,16 @@ export class Search {
     return false;
   }
 
-  /** The first filter that the node fails for one more task of the shape, or `PASSES`. */
+  /**
+   * The first filter that rejects the node for another task of this service version, or `PASSES`.
+   */
   failureOf(shape: number, node: number, pool: Pool): number {
     const profile = this.#shapes.profile(shape);
     const replicas = this.againstLimit(shape, node);
     return firstRefusal(profile, pool.verdictOf(node), { nodes: this.#nodes, node, replicas });
   }
 
-  /** The node's tasks that count against the shape's replica limit; 0 if it has none. */
+  /** How many tasks on the node count against max replicas; 0 if the service has no such limit. */
   againstLimit(shape: number, node: number): number {
     if (this.#shapes.profile(shape).replicasMax === Infinity) return 0;
     const service = this.#shapes.service(shape);
@@ -174,16 +183,16 @@ export class Search {
     this.#end();
     const choice = this.#choice;
     const profile = this.#shapes.profile(shape);
-    // Keep this pool for the whole search, even if the profile qualifies for a narrow pool
-    // meanwhile.
+    // Keep this set of eligible nodes for the whole search, even if `#pools` would return a smaller
+    // one later.
     const pool = this.#pools.get(profile);
     choice.begin(this.#shapes.service(shape), profile, { eligible: pool.eligible, tasks });
     pool.root.begin(choice);
     for (const [node, failures] of this.#failures.tainted(shape, nowMs)) {
       choice.setTaint(node, failures);
     }
-    // The node of the latest attempt is avoided most, so the task changes node even if all nodes
-    // have failed.
+    // The node of the slot's latest attempt gets the highest penalty, so that the task changes node
+    // even if it has failed on all of them.
     avoided?.forEach((node, at) => choice.avoid(node, at === 0 ? 2 : 1));
     this.#addMarked(pool);
     if (pool.root instanceof Fork) pool.root.ready();
@@ -192,9 +201,11 @@ export class Search {
   }
 
   /**
-   * Resumes the last search and returns its pool, if it was for the same service and profile and no
-   * node has changed. Failure penalties depend on the shape and the time, so a search with tainted
-   * nodes is not resumed.
+   * Resumes the last search, if it was for the same service and placement requirements and no node
+   * has changed. Returns its eligible nodes, or undefined.
+   *
+   * A search with failure penalties is never resumed, because they depend on the service's version
+   * and on the time.
    */
   #goOn(shape: number, tasks: number): Pool | undefined {
     if (this.#pool === undefined || this.#version !== this.#nodes.version) return undefined;
@@ -214,8 +225,8 @@ export class Search {
   }
 
   /**
-   * Returns the pool for `runLone`. Its iteration restarts if the profile or any node has changed
-   * since the last call.
+   * Returns the eligible nodes for `runLone`. Restarts the iteration over them if the placement
+   * requirements or any node have changed since the last call.
    */
   #lonePool(profile: CompiledProfile): Pool {
     const before = this.#loneIn;

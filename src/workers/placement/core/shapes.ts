@@ -1,6 +1,6 @@
 /**
- * Stores the profiles (filters and preferences) and shapes (a service at one spec version) received
- * from the main thread, in parallel arrays.
+ * Stores the *profiles* (a task spec's filters and preferences) and the *shapes* (versions of a
+ * service) that the main thread has sent, in parallel arrays. Each shape has one profile.
  */
 import assert from 'node:assert/strict';
 import { grownFloat64, grownInt32, largest, valueAt } from '../../../shared/kit/columns.ts';
@@ -11,18 +11,20 @@ const NONE = -1;
 
 export class Shapes {
   /**
-   * The profiles that are registered or still used by a shape. An index here is called a *place*.
+   * The profiles (placement requirements) that are registered, or that a service version still
+   * uses. An index into this array is called a *place*.
    */
   readonly #profiles: (CompiledProfile | undefined)[] = [];
   /**
-   * The reference count of each entry of `#profiles`: its shapes, plus one while it is registered.
+   * The reference count of each entry of `#profiles`: one per service version that uses it, plus
+   * one until `forgetProfile` is called.
    */
   readonly #users: number[] = [];
   readonly #freePlaces: number[] = [];
-  /** By profile number: its index in `#profiles` plus one; 0 for none. */
+  /** Maps the main thread's profile number to an index in `#profiles` plus one; 0 for none. */
   #placeOf = new Int32Array(64);
   #service = new Int32Array(64);
-  /** By shape number: its profile's index in `#profiles` plus one; 0 for an unknown shape. */
+  /** Maps a service version's number to an index in `#profiles` plus one; 0 if it is unknown. */
   #profile = new Int32Array(64);
   #exhaustedAt = new Float64Array(64);
 
@@ -45,7 +47,7 @@ export class Shapes {
     this.#leave(place);
   }
 
-  /** Adds shapes, given as three parallel arrays. */
+  /** Registers service versions, given as three parallel arrays. */
   add(shapes: Int32Array, services: Int32Array, profiles: Int32Array): void {
     this.#reserve(largest(shapes));
     const placeOf = this.#placeOf;
@@ -62,7 +64,7 @@ export class Shapes {
     return (this.#profile[shape] ?? 0) !== 0;
   }
 
-  /** Fails if one of the shapes is not known. */
+  /** Throws if any of these service versions is not registered. */
   check(shapes: Int32Array): void {
     const profiles = this.#profile;
     for (let i = 0; i < shapes.length; i++) {
@@ -80,12 +82,15 @@ export class Shapes {
     return profile;
   }
 
-  /** The number of the queue that holds the shape's waiting tasks. */
+  /** The number of the queue that holds this service version's waiting tasks. */
   queue(shape: number): number {
     return shape + 1;
   }
 
-  /** The journal position at which the shape's tasks last fitted no node; -1 if they may fit. */
+  /**
+   * The position in the log of node changes at which this service version's tasks last fitted no
+   * node; -1 if they may fit.
+   */
   exhaustedAt(shape: number): number {
     return valueAt(this.#exhaustedAt, shape);
   }
@@ -101,7 +106,7 @@ export class Shapes {
     this.#leave(place);
   }
 
-  /** Releases one reference to a profile. */
+  /** Releases one reference to an entry of `#profiles`, and frees the entry after the last. */
   #leave(place: number): void {
     const users = (this.#users[place] ?? 0) - 1;
     this.#users[place] = users;
@@ -118,7 +123,7 @@ export class Shapes {
     this.#exhaustedAt[shape] = NONE;
   }
 
-  /** Grows the arrays to hold all shape numbers up to this one. */
+  /** Grows the arrays so that `shape` is a valid index. */
   #reserve(shape: number): void {
     this.#service = grownInt32(this.#service, shape);
     this.#profile = grownInt32(this.#profile, shape);

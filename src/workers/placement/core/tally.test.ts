@@ -1,10 +1,10 @@
-/** Compares the tally of task counts with a plain map. */
+/** Compares `Tally`, which counts tasks per service and node, with a plain map. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { fc } from '../../../../test/support/fast-check.ts';
 import { Tally } from './tally.ts';
 
-test("[PL61] a tally counts tasks per service and node, and lists each service's nodes", async () => {
+test("[PL61] Tally counts tasks per service and node, and lists each service's nodes", async () => {
   // Use both few and many nodes, to cover the linear lookup and the hash table.
   const step = fc.tuple(fc.nat(12), fc.oneof(fc.nat(5), fc.nat(300)), fc.boolean());
   await fc.assert(
@@ -41,7 +41,7 @@ test("[PL61] a tally counts tasks per service and node, and lists each service's
   );
 });
 
-test('[PL61] a tally that outgrows its reserved capacity still removes each entry from the right service', () => {
+test('[PL61] Tally still removes each count from the right service after its arrays have grown', () => {
   for (let reserved = 100; reserved < 300; reserved++) {
     const tally = new Tally();
     tally.reservePairs(reserved);

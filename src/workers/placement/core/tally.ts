@@ -1,7 +1,8 @@
 /**
- * A sparse count of active tasks per service and node. Entries are linked per service, so its nodes
- * can be listed, and each counted task remembers its entry. A lookup walks a short chain; a service
- * with a long one is added to a hash table on its first lookup.
+ * A sparse count of active tasks per service and node, with one *entry* per pair. A service's
+ * entries form a linked list, so its nodes can be listed, and each counted task remembers its
+ * entry. A lookup searches that list if it is short. Otherwise the first lookup adds the service's
+ * entries to a hash table.
  */
 import { grownInt32, grownUint8, valueAt } from '../../../shared/kit/columns.ts';
 
@@ -13,13 +14,15 @@ const NONE = -1;
  */
 const ENTRY = 4;
 const COUNT = 1;
-/** Next entry of the service, or of the free list. */
+/**
+ * The offset of the link to the service's next entry or, in a freed entry, to the next free one.
+ */
 const NEXT = 2;
 const PREVIOUS = 3;
 
 /**
- * `#owners` has two words per entry that iteration does not need: the service, and the next entry
- * in the hash bucket.
+ * `#owners` has two words per entry: its service, and the next entry in its hash bucket. They are
+ * stored apart because iteration does not read them.
  */
 const OWNER = 2;
 const NEXT_IN_BUCKET = 1;
@@ -66,7 +69,7 @@ export class Tally {
     return entry === NONE ? 0 : this.countAt(entry);
   }
 
-  /** Counts a task. @returns its entry */
+  /** Counts one more task of the service on the node. @returns the index of that pair's entry */
   count(service: number, node: number): number {
     const entry = this.#find(service, node);
     if (entry === NONE) return this.insert(service, node);

@@ -35,8 +35,8 @@ const NODE = 2;
 /** The offset of the version of a waiting task's last reported explanation; 0 for none. */
 const REPORTED = 3;
 /**
- * The offset of an active task's tally entry. It shares a word with `REPORTED`, since no task is
- * both waiting and active.
+ * The offset of the index of the `Tally` entry that counts an active task. It shares a word with
+ * `REPORTED`, since no task is both waiting and active.
  */
 const ENTRY = REPORTED;
 
@@ -45,11 +45,11 @@ const LINKS = 2;
 const PREVIOUS = 1;
 
 const STATE_MASK = 3;
-/** The task is meant to run, and counts on its node. */
+/** Flag: the task is meant to run, and counts toward its node's load. */
 const ACTIVE = 4;
-/** Placement chose its node, so its failures count against that node. */
+/** Flag: the scheduler chose the task's node, so a failure counts against that node. */
 const CHOSEN = 8;
-/** Its node was preassigned. */
+/** Flag: the task's node was preassigned. */
 const PRESET = 16;
 
 /**
@@ -65,7 +65,10 @@ export class TaskTable {
   /** The queues' links, stored apart so that iterating over a queue does not load the rows. */
   #links = new Int32Array(64 * LINKS);
   #queues = new Int32Array(64 * QUEUE);
-  /** The journal position at which a task's preassigned node was last checked; -1 for never. */
+  /**
+   * For each preassigned task, the position in the log of node changes at which its node was last
+   * checked; -1 for never.
+   */
   #askedAt = new Float64Array(0);
 
   /** Adds a new task with a preassigned node. */
@@ -149,12 +152,15 @@ export class TaskTable {
     this.#askedAt[task] = position;
   }
 
-  /** The index of the tally entry that counts an active task. */
+  /** The index of the `Tally` entry (service and node) that counts an active task. */
   entry(task: number): number {
     return this.#word(task, ENTRY);
   }
 
-  /** Puts the task on a node. `entry` is its tally entry, or -1 if the task is not active. */
+  /**
+   * Puts the task on a node.
+   * @param entry the index of the `Tally` entry that counts the task, or -1 if it is not active
+   */
   hold(task: number, node: number, entry: number): void {
     const row = task * ROW;
     const preset = (this.#rows[row] ?? 0) & PRESET;
@@ -168,7 +174,7 @@ export class TaskTable {
     this.#rows[task * ROW] = this.#word(task, 0) & ~ACTIVE;
   }
 
-  /** Queues a task, and resets its explanation and its last check. */
+  /** Queues a task, and forgets its reported pending reason and when its node was last checked. */
   enqueue(task: number, state: typeof TASK.waiting | typeof TASK.confirming, queue: number): void {
     const rows = this.#rows;
     const row = task * ROW;

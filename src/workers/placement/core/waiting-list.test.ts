@@ -1,4 +1,4 @@
-/** Compares the list of waiting shapes with a plain array. */
+/** Compares `WaitingList` with a plain array. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { fc } from '../../../../test/support/fast-check.ts';

@@ -1,7 +1,9 @@
 /**
- * The shapes (service versions) with waiting tasks, in arrival order. A scheduling pass takes
- * shapes from the front and puts back, in order, those that still wait. A dropped shape stays in
- * the array, and is recognized by its outdated ticket (a serial number).
+ * The *shapes* (service versions) that have waiting tasks, in arrival order. A scheduling pass
+ * takes shapes from the front, and puts back, in order, those that still wait.
+ *
+ * Each added shape gets a serial number, its *ticket*. Dropping a shape only invalidates the
+ * ticket, and leaves a stale entry in the array.
  */
 import { grownInt32, largest, type Int32List, valueAt } from '../../../shared/kit/columns.ts';
 
@@ -9,27 +11,27 @@ const NOBODY = -1;
 const TICKETS_MAX = 0x7fffffff;
 
 export class WaitingList {
-  /** Two words per position: the shape, and the ticket that it got when it was added. */
+  /** Two words per position: a service version, and the serial number (ticket) of its addition. */
   #places = new Int32Array(128);
   #from = 0;
   #to = 0;
-  /** By shape: its current ticket, a serial number, if it is on the list; otherwise 0. */
+  /** For each service version on the list, the serial number of its valid entry; otherwise 0. */
   #tickets = new Int32Array(64);
   #lastTicket = 0;
 
-  /** The number of positions in the list, including those of dropped shapes. */
+  /** The number of entries in the list, including the stale ones that `drop` leaves behind. */
   get length(): number {
     return this.#to - this.#from;
   }
 
-  /** The shape at a position (0 is the first), or -1 if it was dropped. */
+  /** The service version at a position (0 is the first), or -1 if it was dropped. */
   at(place: number): number {
     const at = 2 * (this.#from + place);
     const shape = valueAt(this.#places, at);
     return this.#tickets[shape] === this.#places[at + 1] ? shape : NOBODY;
   }
 
-  /** Adds shapes at the end, except those that are on the list. */
+  /** Appends the service versions that are not on the list yet. */
   add(shapes: Int32Array): void {
     this.#tickets = grownInt32(this.#tickets, largest(shapes));
     if (2 * (this.#to + shapes.length) > this.#places.length) this.#makeRoom(shapes.length);
@@ -48,7 +50,9 @@ export class WaitingList {
   }
 
   /**
-   * Replaces the first `taken` positions with `shapes`, which must be among them and not dropped.
+   * Removes the first `taken` entries, and puts `shapes` back at the front of the list.
+   *
+   * @param shapes those of the removed service versions that still wait; none may have been dropped
    */
   putBack(taken: number, shapes: Int32List): void {
     this.#from += taken - shapes.length;

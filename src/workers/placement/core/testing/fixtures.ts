@@ -37,7 +37,7 @@ export function nodeFacts(
   };
 }
 
-/** A profile with no reservations, constraints or preferences. */
+/** Placement requirements with no reservations, constraints or preferences. */
 export function profile(init: Partial<Profile> = {}): Profile {
   return {
     constraints: [],

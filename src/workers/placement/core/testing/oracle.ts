@@ -99,7 +99,7 @@ export class Oracle {
     );
   }
 
-  /** For each filter, how many nodes it rejects for one more task of the shape. */
+  /** For each filter, how many nodes it rejects for one more task of this service version. */
   counts(shape: OracleShape): Map<FilterName, number> {
     const counts = new Map<FilterName, number>();
     for (const node of this.nodes.keys()) {
@@ -110,7 +110,7 @@ export class Oracle {
     return counts;
   }
 
-  /** The first filter in the pipeline that refuses one more task of the shape on the node. */
+  /** The first filter that rejects the node for one more task of this service version. */
   reason(shape: OracleShape, node: number): FilterName | 'passes' | 'unknown' {
     const facts = this.nodes.get(node);
     if (facts === undefined) return 'unknown';
