@@ -1,6 +1,7 @@
 /**
- * Adjusts a service's rules for one slot, using facts that its spec does not show: those that
- * decide the update order (SVC70, BIND19), and its image's volumes (ANON8).
+ * Adjusts a service's rules for one slot, using facts that the spec does not show. These are
+ * whether two tasks can run side by side, which decides the update order (SVC70, BIND19), and which
+ * volumes the image declares (ANON8).
  */
 import { usesHostNetwork } from '../../../workloads/volumes/node-data/kept-addresses.ts';
 import { hasComposeDefaults } from '../../../../shared/model/compose-defaults.ts';
@@ -33,7 +34,8 @@ function orderFactsOf(view: View, service: Service, rows: readonly TaskRow[]): O
   const claimant = claimantOfSlot(service, 1);
   const wanted = rows.filter(isWanted);
   const written = writtenTargetsOf(view, service);
-  // A new image's volumes are unknown until its task is prepared, so those of the old tasks count too.
+  // A new image's volumes are unknown until its task is prepared, so those of the old tasks count
+  // too.
   const imageVolumes = [task, ...wanted.map((row) => row.shared().spec)].flatMap(
     (spec) => reportedDataOf(view, { ...claimant, spec }).imageVolumes,
   );

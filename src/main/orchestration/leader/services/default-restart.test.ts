@@ -69,7 +69,7 @@ test('[MNG13] a finished task is not run again after drains, lost nodes, leader 
   assert.deepEqual([fleet.created, fleet.service?.updateStatus?.state], [4, COMPLETED]);
 });
 
-test('[MNG10] a running task is replaced after a drain and the loss of its node', async () => {
+test('[MNG10] a running task is replaced when its node is drained, and again when its next node goes down', async () => {
   const fleet = new Fleet();
   await deploy(fleet, 'server');
   fleet.setNode('n1', READY, DRAIN);
@@ -79,7 +79,7 @@ test('[MNG10] a running task is replaced after a drain and the loss of its node'
   assert.deepEqual([fleet.running(), fleet.created], [1, 3], fleet.print());
 });
 
-test('[MNG14] exit code 0 completes the update of a service that kept failing, but fails that of a server', async () => {
+test('[MNG14] exit code 0 completes an update if the old task kept failing, but fails the update if the old task was a running server', async () => {
   const endpoint = { ports: [{ targetPort: 80, publishedPort: 80 }] };
   for (const [image, spec, afterMs, expected] of [
     // Update during the second attempt (9.5 s), and between two attempts (13 s).

@@ -1,10 +1,11 @@
 /**
- * Creates tasks that already have their node and addresses (SVC82 to SVC86). That saves two of a
- * task's four writes, and lets each node get its tasks in one message.
+ * *Early placement* creates tasks that already have their node and addresses (SVC82 to SVC86). That
+ * saves two of a task's four writes, and lets each node get its tasks in one message.
  *
  * Slots are filled in batches, called *waves*. Each slot gets a *draft*: a task that is not stored
- * yet. A wave's drafts go to the placement and allocator threads at once, and are written node by
- * node when both have answered. A slot whose draft is not usable is returned to the caller.
+ * yet. A wave's drafts go to the placement thread and the allocator thread in parallel. When both
+ * have answered, the drafts are stored as tasks, node by node. Slots whose draft got no node or
+ * address are returned to the caller.
  */
 import { deepEqual } from '../../../../shared/kit/deep-equal.ts';
 import {
@@ -35,19 +36,22 @@ import { DRAFTS_KEY } from './keys.ts';
 import { WaveQueue } from './wave-queue.ts';
 
 export const DRAFTS = {
-  /** How many drafts are created before yielding to the event loop. */
+  /** How many drafts (tasks that are not stored yet) are made before yielding to the event loop. */
   atOnce: 1000,
   perWave: 20_000,
-  /** A batch of at most this many drafts skips the queue of larger batches. */
+  /**
+   * A batch of at most this many new tasks is placed at once, without queueing behind larger ones.
+   */
   few: 10,
   /**
-   * Larger batches wait while this many drafts are open, and their writes wait while this many
-   * tasks are uncommitted.
+   * The backpressure limit for batches with more than `few` tasks. Such a batch does not begin
+   * while other batches are placing this many tasks. It also pauses its writes while this many new
+   * tasks await their raft commit.
    */
   max: 4000,
-  /** How long a batch of drafts waits for the placement and allocator threads. */
+  /** How long a batch of new tasks waits for its nodes and addresses. */
   timeoutMs: 2000,
-  /** After a timeout, early placement is disabled for this long. */
+  /** After such a timeout, tasks are created without a node for this long. */
   pauseMs: 10_000,
 };
 
@@ -60,17 +64,23 @@ export type Fill = {
   /** Whether the service's spec is unchanged since the request. */
   readonly isCurrent: () => boolean;
   readonly enqueue: Enqueue;
-  /** The labels of a task that is created in the slot now; undefined if the slot no longer needs one. */
+  /**
+   * The labels of a task that is created in the slot now; undefined if the slot no longer needs
+   * one.
+   */
   readonly labelsOf: (slot: number) => Record<string, string> | undefined;
 };
 
 type Wave = Fill & {
   readonly nodes: NodeReservation;
-  /** Undefined if the service needs nothing from the allocator. */
+  /**
+   * Reserves network addresses for the batch's tasks. Undefined if the service has no networks or
+   * ingress ports.
+   */
   readonly addresses: AddressReservation | undefined;
   readonly reservations: readonly Reservation[];
   readonly drafts: Draft[];
-  /** The drafts that were written as tasks, grouped by write. */
+  /** The planned tasks (`drafts`) that were sent to the store, grouped by write. */
   readonly written: (readonly Draft[])[];
 };
 
@@ -116,8 +126,9 @@ export class EarlyPlacement {
   }
 
   /**
-   * Places one batch, and retries the remaining slots if a thread was replaced or most drafts were
-   * used.
+   * Creates one batch of tasks with their nodes. Until the timeout, it retries the slots that got
+   * no task, provided that most slots did get one, or the placement or allocator thread was
+   * restarted.
    *
    * @returns the slots that got no task
    */
@@ -136,7 +147,7 @@ export class EarlyPlacement {
     return slots;
   }
 
-  /** Ends the waits that have timed out. Returns the time of the next timeout. */
+  /** Ends the overdue waits for nodes and addresses. Returns the time of the next timeout. */
   expire(): number | undefined {
     let nextMs = Infinity;
     for (const { atMs, expire } of this.#deadlines) {
@@ -186,7 +197,7 @@ export class EarlyPlacement {
   }
 
   /**
-   * Makes a draft for each slot, waits for the threads, and writes the tasks.
+   * Plans a task for each slot, waits for the tasks' nodes and addresses, and stores the tasks.
    *
    * @returns the slots that got no task
    */
@@ -235,12 +246,12 @@ export class EarlyPlacement {
     }
   }
 
-  /** Creates the tasks of the drafts that have a node and addresses, node by node. */
+  /** Stores the planned tasks that got a node and addresses, node by node. */
   *#write(wave: Wave): Part {
     const { addresses } = wave;
     const networkIds = wave.drafts.find(({ grant }) => grant !== undefined)?.grant?.networkIds;
-    // Drafts have different networks only if the ingress network was replaced between two of the
-    // allocator's answers.
+    // Tasks of one batch have different networks only if the ingress network was replaced between
+    // two of the allocator's answers.
     const isAllocated = ({ grant }: Draft): boolean =>
       addresses === undefined || (grant !== undefined && deepEqual(grant.networkIds, networkIds));
     const usable = wave.drafts.filter((draft) => draft.nodeId !== '' && isAllocated(draft));
@@ -289,7 +300,8 @@ export class EarlyPlacement {
   }
 
   /**
-   * The drafts that did not become tasks. A write may have been rejected, so this checks the store.
+   * The planned tasks that were not stored. A write may have been rejected, so this checks the
+   * store.
    */
   #unusedOf({ drafts, written }: Wave): readonly Draft[] {
     const created = this.#leading.store.head((head) =>
@@ -308,7 +320,9 @@ const hasLostReservation = ({ reservations }: Wave): boolean =>
 
 type Labelled = { readonly labels: Record<string, string>; readonly drafts: Draft[] };
 
-/** Groups the drafts whose slots still need a task by that task's labels. */
+/**
+ * Groups planned tasks by the labels that they will get. Omits slots that no longer need a task.
+ */
 function byLabels({ labelsOf }: Fill, drafts: readonly Draft[]): Iterable<Labelled> {
   const groups = new Map<string, Labelled>();
   for (const draft of drafts) {
@@ -323,7 +337,7 @@ function create(tx: Transaction, wave: Wave, template: Task, piece: readonly Dra
   const drafts = wave.nodes.claim(tx, piece);
   if (drafts.length === 0) return;
   const networkIds = drafts[0]?.grant?.networkIds ?? [];
-  // A node-local network has no addresses, so the allocator's grant does not list it (index -1).
+  // A node-local network has no addresses, so the allocator's answer does not list it (index -1).
   const places = template.networks.map(({ network }) => networkIds.indexOf(network?.id ?? ''));
   const rows = drafts.map(({ id, slot, nodeId, grant }): NewTask => {
     const addresses = places.map((place) => addressesIn(grant?.addresses[place] ?? ''));

@@ -218,7 +218,7 @@ test('[SVC5] with the failure action continue, an update tries each slot once an
   assert.equal(fleet.service?.updateStatus?.message, 'update completed; 4 of 4 tasks failed');
 });
 
-test('[SVC6] a slot counts as one failure, however often its new task is restarted', async () => {
+test("[SVC6] an update counts a slot as one failure, however often the slot's new task is restarted", async () => {
   const spec = {
     ...replicas(4),
     ...restart(ANY, 1000),
@@ -315,7 +315,9 @@ test('[SVC110] [SVC113] the tasks of a lost node are replaced on other nodes at 
   assert.equal(fleet.running(), 3, fleet.print());
 });
 
-/** Runs one replica on n1 with a grace period of five minutes. It ignores the order to stop. */
+/**
+ * Runs one replica on n1 with a grace period of five minutes. Its task ignores the order to stop.
+ */
 async function slowToStop(): Promise<Fleet> {
   const value = { image: 'a', stopGracePeriod: durationOf(300_000) };
   const task = { runtime: { case: 'container', value } } as const;
@@ -381,7 +383,7 @@ test('[SVC22] an old task that waits for its restart is started if the update ha
   }
 });
 
-test('[SVC22] with start-first an old task that does not run is not kept beside a new one that fails', async () => {
+test('[SVC22] a start-first update does not keep an old task that is not running, even if the new task fails', async () => {
   const spec = { ...replicas(1), update: { order: START_FIRST, failureAction: CONTINUE } };
   const fleet = await running('crash 3000', { ...spec, ...restart(ANY, 60_000) });
   void fleet.apply('done 100', { ...spec, ...restart(NONE) });
@@ -478,7 +480,7 @@ test('[SVC115] a failure in a slot that never ran another version does not fail 
   assert.deepEqual([stateOf(fleet), fleet.running('a')], [COMPLETED, 2], fleet.print());
 });
 
-test('[SVC115] an update monitors a slot that gets the new version through a restart, even without task history', async () => {
+test('[SVC115] an update also monitors a slot that got the new version because its task restarted, even without task history', async () => {
   const update = { parallelism: 1, delay: durationOf(600_000) };
   const spec = { ...replicas(2), ...restart(ANY, 0), update };
   const fleet = await running('a', spec);

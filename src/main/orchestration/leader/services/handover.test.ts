@@ -49,7 +49,7 @@ test('[SVC80] the old task keeps running during a long pull, and then gets its f
   }
 });
 
-test("[SVC81] if the new task needs the old task's capacity, that node pulls the image before the old task stops", async () => {
+test("[SVC81] if the new task needs the old task's capacity, the old task's node pulls the new image before the old task stops", async () => {
   for (const mode of MODES) {
     const fleet = await runningOnOneNode(mode);
     const pulls: PromiseWithResolvers<string>[] = [];

@@ -55,7 +55,7 @@ async function endOld(fleet: Fleet, name: string): Promise<void> {
   await fleet.pass(1000);
 }
 
-test('[SVC130] a drain stops each task after its dependents, under a new leader too', async () => {
+test('[SVC130] a drain stops each task after the tasks that depend on it, also across a leader change', async () => {
   const fleet = await chain();
   fleet.addNode('n2');
   await drain(fleet);

@@ -17,7 +17,10 @@ type Slot = {
 };
 
 export class HeldStops {
-  /** The reconcile keys of waiting slots, by the ID of the task that must stop first. */
+  /**
+   * Maps the ID of a task that must stop first to the work queue keys of the slots that wait for
+   * it.
+   */
   readonly #waiting = new Map<string, Set<string>>();
 
   onChange({ kind, object }: Change, enqueue: Enqueue): void {

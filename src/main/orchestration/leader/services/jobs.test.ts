@@ -128,7 +128,7 @@ for (const [mode, spec] of Object.entries({ replicated: job(3, 3), global: every
     await fleet.pass(60_000);
   };
 
-  test(`[SVC111] a ${mode} job with the restart condition none is not repeated if its lost node may have started it`, async () => {
+  test(`[SVC111] a ${mode} job with the restart condition none is not repeated if a node that is now lost may have started its task`, async () => {
     const fleet = new Fleet();
     void fleet.apply('done 9000', once);
     const state = () => fleet.store.head((view) => view.tasks.byNode('n1')[0]?.state ?? 0);

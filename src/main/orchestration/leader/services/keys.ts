@@ -23,8 +23,9 @@ export const slotKey = (serviceId: string, slot: SlotKey): string => `${serviceI
 /** The key for reconciling the slots, of any service, that a change of a node affects. */
 export const nodeKey = (nodeId: string): string => `${NODE}${nodeId}`;
 /**
- * The key for a node that had timed out. Like `nodeKey`, but it also reconciles the slots of all
- * the node's tasks, whose replacements may now be unnecessary.
+ * The key for a node that changed while it was unresponsive, and so may be back. Like `nodeKey`,
+ * but it also reconciles the slots of all the node's tasks, whose replacements may now be
+ * unnecessary.
  */
 export const backKey = (nodeId: string): string => `${BACK}${nodeId}`;
 
@@ -34,7 +35,9 @@ export const waitKey = (serviceId: string): string => `${WAIT}${serviceId}`;
 /** The key for finding out which ports a service listens on. */
 export const portsKey = (serviceId: string): string => `${PORTS}${serviceId}`;
 
-/** The key for expiring the timeouts of early placement. */
+/**
+ * The key for checking the timeouts of `EarlyPlacement`, which places tasks before storing them.
+ */
 export const DRAFTS_KEY = 'drafts ';
 
 export function subjectOf(key: string): Subject {

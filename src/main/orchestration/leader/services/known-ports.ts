@@ -1,4 +1,7 @@
-/** Learns in the background which ports a service listens on, so that creating a task never waits for a node (SVC93). */
+/**
+ * Learns in the background which ports a service listens on, so that creating a task never waits
+ * for a node (SVC93).
+ */
 import { whyOf } from '../../../../shared/kit/why.ts';
 import { startTimeoutMsOf } from '../../../../shared/model/readiness.ts';
 import { isUnroutedCompose } from '../../../../shared/model/services/routed-updates.ts';
@@ -24,8 +27,8 @@ const PAUSE_SHARE = 0.25;
 type Known = { ports: readonly number[]; specVersion?: number; readonly sinceMs: number };
 
 /**
- * Whether the leader tracks the service's ports. It need not for a routed service, whose route
- * names them.
+ * Whether the leader tracks which ports the service listens on. It does not for a service with an
+ * HTTP route, because the route names the ports.
  */
 const isObserved = ({ spec }: Service): boolean =>
   isUnroutedCompose(spec) && startTimeoutMsOf(spec.annotations.labels) > 0;
@@ -73,8 +76,8 @@ export class KnownPorts {
     if (service === undefined || known === undefined) return undefined;
     const { row, call } = yield* this.#ask(service);
     if (row === undefined) return undefined;
-    // Without an answer, count the timeout from when this leader began tracking, so that it retries
-    // while the nodes reconnect.
+    // If the node does not answer, count the start timeout from no earlier than when this leader
+    // began tracking. A new leader then keeps asking while the nodes reconnect.
     let sinceMs = Math.max(row.appliedAtMs, known.sinceMs);
     try {
       const ports = call && (yield* resultOf(call)).ports;
@@ -107,7 +110,10 @@ export class KnownPorts {
   }
 }
 
-/** A port query. It has no `row` if no task runs, and no `call` if no task's node can be asked. */
+/**
+ * A query for a task's listening ports. `row` is missing if no task runs. `call` is missing if no
+ * running task's node can be asked.
+ */
 type Question = {
   /**
    * A copy of the task's fields, because the store's row is no longer valid when the answer

@@ -27,8 +27,8 @@ export function leavingIn(view: View, slot: Slot, predecessors: Predecessors): L
   const row = newestFirst(rows).findLast((each) => isServing(each, view.nodes.get(each.nodeId)));
   const node = row && view.nodes.get(row.nodeId);
   if (row === undefined || node === undefined || !isDrained(node)) return undefined;
-  // A task whose volumes move, or that must share a host with other services, is not replaced here:
-  // it moves with them.
+  // Skip a task whose volumes are being moved, or that must share a host with other services. It
+  // changes node together with those volumes or services.
   if (volumes?.outlastsDrain(row) === true || volumes?.mustStop(row) === true) return undefined;
   if (hostGroupOf(view, service).length > 1 || mustStopFirst(view, service, [row]))
     return undefined;
@@ -43,7 +43,7 @@ export function leavingIn(view: View, slot: Slot, predecessors: Predecessors): L
   return { row, order };
 }
 
-/** Whether no other replica serves on an undrained node, but one may soon. */
+/** Whether to wait for another replica: none serves on an undrained node yet, but one may soon. */
 function awaitsOtherReplica(view: View, { serviceId, slot }: TaskRow): boolean {
   const others = view.tasks
     .byService(serviceId)

@@ -17,7 +17,10 @@ const setStatus = (fleet: Fleet, state: NodeStatusState, message: string): Promi
     tx.nodes.update({ ...node, status: { ...node.status, state, message } });
   });
 
-/** A scheduler whose container keeps running on n1, which has been down with this message for a minute. */
+/**
+ * Runs a single-replica service whose container keeps running on n1, while n1 has been down for a
+ * minute with this status message.
+ */
 async function afterOutage(message: string, spec: Init<ServiceSpec> = {}) {
   const fleet = new Fleet();
   const container = { runs: true };
@@ -43,7 +46,7 @@ async function afterOutage(message: string, spec: Init<ServiceSpec> = {}) {
 }
 
 for (const message of [NODE_MESSAGE.lost, HUNG]) {
-  test(`[LIVE12] a scheduler is replaced only when its container has ended, also under a new leader (${message})`, async () => {
+  test(`[LIVE12] a service's only task on a down node is not replaced until its container has ended, also under a new leader (${message})`, async () => {
     const { fleet, container } = await afterOutage(message);
     fleet.begin();
     await fleet.pass(60_000);
@@ -54,7 +57,7 @@ for (const message of [NODE_MESSAGE.lost, HUNG]) {
   });
 }
 
-test('[LIVE12] the scheduler stays when its node is back, and a drain replaces it', async () => {
+test("[LIVE12] a service's only task is kept when its down node returns, but is replaced when the node is drained", async () => {
   const { fleet } = await afterOutage(HUNG);
   await setStatus(fleet, READY, '');
   await fleet.pass(5000);
@@ -65,7 +68,7 @@ test('[LIVE12] the scheduler stays when its node is back, and a drain replaces i
   assert.deepEqual([fleet.created, fleet.running()], [2, 1]);
 });
 
-test('[LIVE12] other tasks, and those on a failed disk, are replaced although their containers run', async () => {
+test('[LIVE12] a task on a down node is replaced although its container runs, unless it is the only replica of a stop-first Compose service on a working disk', async () => {
   const cases: readonly (readonly [string, Init<ServiceSpec>, number])[] = [
     [HUNG, { update: { order: UpdateConfigUpdateOrder.START_FIRST } }, 1],
     [HUNG, { mode: { case: 'replicated', value: { replicas: 2n } } }, 2],

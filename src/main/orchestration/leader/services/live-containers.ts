@@ -1,6 +1,7 @@
 /**
- * Keeps a service's only task in its slot while its container runs on a node whose daemon or Docker Engine does not
- * respond. Nothing can stop that container, so a replacement would be a second scheduler (LIVE12).
+ * Delays replacing a service's only task while its container still runs on a node whose Skein
+ * daemon or Docker Engine does not respond. Nothing can stop that container, so a replacement would
+ * run beside it. That is harmful for a singleton such as a cron scheduler (LIVE12).
  */
 import type { Container } from '../../../../shared/host/peers/container-check.ts';
 import { PEER } from '../../../../shared/host/peers/peer-limits.ts';
@@ -19,7 +20,13 @@ export type RunsContainer = (
   timeoutMs: number,
 ) => Promise<boolean>;
 
-/** A silent node is usually dead, and the question delays its replacements. One that is known to be up may be overloaded. */
+/**
+ * How long to wait for a node to confirm that a container runs.
+ *
+ * - `silent`: the node has missed its heartbeats. It is usually dead, and waiting delays its tasks'
+ *   replacements.
+ * - `up`: the node is known to be up, but may be overloaded and slow to answer.
+ */
 const TIMEOUT_MS = { silent: 2 * PEER.silenceMs, up: 3 * PEER.answerMs } as const;
 
 type Check = 'asking' | 'runs' | 'unconfirmed';
@@ -33,7 +40,10 @@ export const mustRunAlone = ({ spec }: Service, { startsFirst }: Rules): boolean
 export class LiveContainers {
   readonly #leading: Leading;
   readonly #ask: RunsContainer | undefined;
-  /** By task ID, and keyed by the node's status object, so that each outage asks again. */
+  /**
+   * The state of each container check, by task ID. The outer key is the node's status object, so
+   * that each new outage starts with no results.
+   */
   readonly #checks = new WeakMap<Node['status'], Map<string, Check>>();
 
   constructor(leading: Leading, ask: RunsContainer | undefined) {
@@ -42,18 +52,19 @@ export class LiveContainers {
   }
 
   /**
-   * Asks the task's node again, and returns true until it has failed to confirm that the container runs.
+   * Asks the task's node again whether the container runs. Returns true until the node fails to
+   * confirm it.
    *
-   * @param wake called when that happens
+   * @param wake called when the node fails to confirm it
    */
   mayRun(row: TaskRow, node: Node | undefined, wake: () => void): boolean {
     return this.#question(row, node, (runs) => runs || wake());
   }
 
   /**
-   * Asks the task's node once in each outage, and returns false until it has confirmed that the container runs.
+   * Whether the task's node has confirmed that the container runs. It is asked once per outage.
    *
-   * @param wake called when that happens
+   * @param wake called when the confirmation arrives
    */
   isConfirmed(row: TaskRow, node: Node | undefined, wake: () => void): boolean {
     if (node && this.#checks.get(node.status)?.get(row.id) === 'runs') return true;
@@ -61,7 +72,7 @@ export class LiveContainers {
     return false;
   }
 
-  /** Returns whether an answer is to come. */
+  /** Asks the node whether the task's container runs. Returns whether an answer is pending. */
   #question(row: TaskRow, node: Node | undefined, onAnswer: (runs: boolean) => unknown): boolean {
     const container = row.status().runtimeStatus?.value;
     if (this.#ask === undefined || container === undefined) return false;

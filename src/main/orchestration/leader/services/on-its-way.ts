@@ -1,4 +1,7 @@
-/** Whether a dependency that does not run will do so without anyone's help. A replacement waits only for such a one (SVC133). */
+/**
+ * Decides whether a dependency that is not running is *on its way*: it will start without an
+ * operator's help. A replacement task waits only for such dependencies (SVC133).
+ */
 import { isFailoverReady } from '../../../../shared/model/data/volume-failover.ts';
 import { hasEnded, isDead, isDown, isLive, isWanted } from '../../../../shared/model/states.ts';
 import { taskCause } from '../../../../shared/model/tasks/task-cause.ts';
@@ -35,7 +38,10 @@ const awaitsItsData = (view: View, row: TaskRow): boolean =>
     record.operation === undefined ? isDueToFailOver(view, record) : record.operation.error === '',
   );
 
-/** Whether the last attempt of this task's version in its slot ended during or soon after its start. */
+/**
+ * Whether the slot's last ended task had this task's version, and ended on its own during or soon
+ * after its start.
+ */
 function keepsFailing(view: View, row: TaskRow, rules: Rules): boolean {
   const last = newestFirst(rowsOf(view, row.serviceId, slotOf(row, rules))).find(hasEnded);
   return last?.specVersion === row.specVersion && endedByItself(last) && !wasSteady(last);
@@ -45,7 +51,8 @@ function isTaskOnItsWay(view: View, row: TaskRow, rules: Rules): boolean {
   if (!isWanted(row) || keepsFailing(view, row, rules)) return false;
   if (isKeptUntilFailover(view, row)) return true;
   if (hasEnded(row)) return restartOf([row], rules).again;
-  // One that runs without meeting the condition is paused, or has missed its start timeout.
+  // A running task that does not satisfy the dependency is paused or has missed its start timeout,
+  // so waiting would not help.
   if (taskCondition(row, undefined) !== 'starting') return false;
   if (row.state < TaskState.ASSIGNED) return row.err === '' || awaitsItsData(view, row);
   const cause = taskCause(row);

@@ -104,7 +104,7 @@ test('[SVC70] the update order depends on the spec, not on the ports that the ol
   }
 });
 
-test('[SVC70] a service without a route is updated stop-first if its image declares a volume, even an unwritten one', async () => {
+test('[SVC70] a service without a route is updated stop-first if its image declares a volume, even if nothing was written to it', async () => {
   const fleet = await running(API);
   const reported = { image: 'good', imageVolumes: ['/data'] };
   void fleet.store.update((tx) => updateMountsRecord(tx, fleet.service!.id, reported, () => 'm'));
@@ -137,7 +137,7 @@ test('[SVC92] a new task must reply to HTTP on the ports where the old one did, 
   }
 });
 
-test('[SVC120] if the node does not answer, a new task must serve the last known ports', async () => {
+test("[SVC120] if the old task's node does not report its ports, the new task must serve the last known ports", async () => {
   const failures: InspectPorts[] = [() => undefined, () => Promise.reject(new Error('timeout'))];
   for (const failure of failures) {
     for (const hasNewLeader of [false, true]) {
@@ -173,7 +173,7 @@ test('[SVC121] a rollback does not wait for a port that only the failed release 
   assert.deepEqual([fleet.running('good'), awaitedPorts(fleet)], [2, []], fleet.print());
 });
 
-test('[SVC90] [SVC70] the old tasks of a built service with a port keep running through every kind of failed update', async () => {
+test('[SVC90] [SVC70] the old tasks of a service with a locally built image and a port keep running through every kind of failed update', async () => {
   for (const mode of [replicated(1n), replicated(2n)]) {
     const fleet = await running(API, { mode });
     const { wanted } = fleet;
@@ -196,20 +196,20 @@ test('[SVC70] a new leader continues a start-first update as start-first', async
   assert.deepEqual([fleet.running('good'), fleet.service?.updateStatus?.state], [0, COMPLETED]);
 });
 
-test('[SVC121] a task created by a rollback waits for its ports too', async () => {
+test('[SVC121] a task created by a rollback also waits until it listens on its ports', async () => {
   const fleet = await running(CACHE, PULLED);
   await deploy(fleet, 'crash 0', PULLED);
   assert.deepEqual([fleet.running('good'), awaitedPorts(fleet)], [1, [6379]]);
 });
 
-test('[SVC121] a task created by a rollback must reply to HTTP if its version did before', async () => {
+test('[SVC121] a task created by a rollback must reply to HTTP if the restored version did before', async () => {
   const fleet = await running(API, PULLED);
   await deploy(fleet, 'crash 0', PULLED);
   const succession = fleet.store.head((view) => successionOf(view.tasks.get(fleet.wanted[0]!)!));
   assert.deepEqual([fleet.running('good'), succession?.httpPorts], [1, [80]]);
 });
 
-test('[SVC70] a default start-first update stops the old task first if the new one fits only in its place', async () => {
+test('[SVC70] an update that is start-first by default stops the old task first if the new task needs its capacity', async () => {
   const fleet = await running(API);
   const [old] = fleet.wanted;
   fleet.roomPerNode = 1;
@@ -222,7 +222,7 @@ test('[SVC70] a default start-first update stops the old task first if the new o
   assert.deepEqual([fleet.wanted, fleet.running('next')], [[next], 1]);
 });
 
-test('[SVC70] a default start-first update keeps the old task if the new one would not fit in its place either', async () => {
+test('[SVC70] an update that is start-first by default keeps the old task if stopping it would not make the new task fit', async () => {
   const fleet = await running(API);
   const [old] = fleet.wanted;
   fleet.roomPerNode = 1;
@@ -261,7 +261,7 @@ test('[SVC118] the default rollback does not rerun a service that had already fa
   }
 });
 
-test('[SVC118] a service whose completion another one awaits is not rolled back by default', async () => {
+test('[SVC118] a service is not rolled back by default if another service waits for it to complete', async () => {
   const task = { restart: { condition: RestartPolicyRestartCondition.NONE } };
   const fleet = await running(WORKER, { ...PULLED, task });
   const annotations = { labels: { 'com.skein.depends-on.web': 'completed' } };
@@ -305,7 +305,7 @@ test('[SVC93] added, restarted and moved tasks wait for the last known ports, ev
   }
 });
 
-test('[SVC93] the known ports are updated after a slow start, a leader change and an update, and the port queries stop', async () => {
+test("[SVC93] the leader relearns a service's ports after a slow start, a leader change and an update, and then stops asking", async () => {
   let inspect = WORKER;
   let calls = 0;
   const fleet = await running((...call) => {
@@ -332,7 +332,7 @@ test('[SVC93] the known ports are updated after a slow start, a leader change an
   assert.deepEqual(awaitedPorts(fleet), []);
 });
 
-test('[SVC93] a new version waits for the known ports even if the old one keeps crashing', async () => {
+test("[SVC93] a new version waits until it listens on the service's known ports, even if the old version keeps crashing", async () => {
   for (let offsetMs = 0; offsetMs < 20_000; offsetMs += 2500) {
     let inspect = API;
     const fleet = await running((...call) => inspect(...call));
@@ -373,7 +373,7 @@ async function draining(inspect: InspectPorts, variant?: Variant, hasSpare = tru
   return { fleet, old, next: fleet.wanted.find((id) => id !== old)! };
 }
 
-test('[SVC95] a drain starts the new task first only where an update would', async () => {
+test('[SVC95] a drain starts the replacement first only if an update of the service would be start-first', async () => {
   const mounts = [{ type: MountType.BIND, source: '/srv', target: '/data' }];
   const restart = { condition: RestartPolicyRestartCondition.NONE };
   const cases: Record<string, readonly [InspectPorts, Variant, tasks: number]> = {
@@ -411,7 +411,7 @@ test('[SVC95] a start-first service keeps serving during a drain, despite an ele
   }
 });
 
-test('[SVC122] a drain empties the node although the new task fails or has no node', async () => {
+test('[SVC122] a drain empties the node even if the replacement task fails or finds no node', async () => {
   for (const hasSpare of [true, false]) {
     const { fleet, old, next } = await draining(API, {}, hasSpare);
     if (hasSpare) fleet.endTask(next, TaskState.FAILED);
@@ -440,7 +440,10 @@ test('[SVC124] a drain stops the last replica if the other replicas find no node
   assert.equal(fleet.running(), 0, fleet.print());
 });
 
-/** The trial labels (DOC176) of the tasks that are meant to run, oldest first. */
+/**
+ * The labels that control early health checks (DOC176), for each task that is meant to run, oldest
+ * first.
+ */
 const trialsIn = (fleet: Fleet): (string | undefined)[] =>
   fleet.store.head((view) =>
     fleet.wanted
@@ -449,7 +452,7 @@ const trialsIn = (fleet: Fleet): (string | undefined)[] =>
       .map((row) => row.label(TRIAL_LABEL)),
   );
 
-test("[DOC176] an update's first tasks get no early health checks (trial) if old tasks serve until they are healthy", async () => {
+test("[DOC176] an update's first tasks get no early health checks if old tasks keep serving in the meantime", async () => {
   const cases: Record<string, readonly [InspectPorts, number, (string | undefined)[]]> = {
     'start-first': [API, 1, ['true', 'passed', 'passed']],
     'start-first, two at a time': [API, 2, ['true', 'true', 'passed']],
@@ -469,7 +472,7 @@ test("[DOC176] an update's first tasks get no early health checks (trial) if old
   }
 });
 
-test('[DOC176] a new leader knows that a task of the update has passed its health check at the normal interval (trial)', async () => {
+test('[DOC176] a new leader knows that a task of the update has passed its health check at the normal interval', async () => {
   const update = { parallelism: 1, order: START_FIRST, delay: { seconds: 30 } };
   const variant = { mode: replicated(2n), update };
   const fleet = await running(API, variant);
@@ -495,7 +498,7 @@ test('[DOC176] a new version that would pass only an early health check replaces
   assert.deepEqual(new Set(fleet.wanted), new Set(old));
 });
 
-test('[DOC176] after a failure, the next tasks of a continuing update again get no early health checks (trial)', async () => {
+test('[DOC176] if an update continues after a failure, its next tasks get no early health checks', async () => {
   const failureAction = UpdateConfigFailureAction.CONTINUE;
   const update = { parallelism: 1, order: START_FIRST, failureAction, delay: { seconds: 30 } };
   const variant = { mode: replicated(2n), update };
@@ -507,7 +510,7 @@ test('[DOC176] after a failure, the next tasks of a continuing update again get 
   assert.deepEqual(trialsIn(fleet), ['true', 'true'], fleet.print());
 });
 
-test('[DOC176] the last batch of a stop-first update gets early health checks (no trial)', async () => {
+test('[DOC176] the last batch of a stop-first update gets early health checks', async () => {
   const variant = { ...PULLED, mode: replicated(4n), update: { parallelism: 4 } };
   const fleet = await running(CACHE, variant);
   await deploy(fleet, 'next', variant);

@@ -1,6 +1,6 @@
 /**
- * Asks nodes which ports the old tasks of an update or drain serve, and derives the ports that
- * their replacements must wait for (SVC92).
+ * Asks nodes which ports the old tasks (*predecessors*) of an update or drain serve. From those it
+ * derives the ports that each replacement must serve before it counts as running (SVC92).
  */
 import { whyOf } from '../../../../shared/kit/why.ts';
 import { hasComposeDefaults } from '../../../../shared/model/compose-defaults.ts';
@@ -51,9 +51,12 @@ type Update = {
 /** The ports that each old task serves, by task ID; undefined while its node has not answered. */
 type Answers = Map<string, Served | undefined>;
 
-/** How long a drain waits for a node's answer, or for the node to connect to a new leader. */
+/**
+ * How long a drain waits for a node to report a task's ports. This includes the time for the node
+ * to connect to a new leader.
+ */
 const ANSWER_MS = 10_000;
-/** How long a drain keeps the last serving replica of a service that stops first. */
+/** How long a drain keeps the last serving replica of a stop-first service. */
 const LAST_REPLICA_MS = 120_000;
 
 type Drain = {
@@ -70,8 +73,8 @@ const predecessorIn = (rows: readonly TaskRow[]): TaskRow | undefined =>
   newestFirst(rows).findLast((row) => isServing(row, undefined));
 
 /**
- * A rollback does not ask for the old tasks' ports, which say nothing about the version to which it
- * returns.
+ * A rollback does not ask for the ports of the tasks that it replaces, because they say nothing
+ * about the version that it restores.
  */
 const isRollingBack = ({ updateStatus }: Service): boolean =>
   updateStatus?.state === UpdateStatusUpdateState.ROLLBACK_STARTED;
@@ -82,8 +85,8 @@ const declarationsOf = (row: TaskRow): Declaring => ({
 });
 
 /**
- * Builds the port query for a task. A database is sent no HTTP request, because it might store what
- * it cannot parse.
+ * Builds the query for a task's ports. The node must not probe a database with HTTP requests,
+ * because a database might store input that it cannot parse.
  */
 const questionAbout = (view: View, row: TaskRow, { spec }: Service): InspectPortsRequest =>
   InspectPortsRequest.create({
@@ -97,7 +100,10 @@ export class Predecessors {
   readonly #leading: Leading;
   readonly #inspect: InspectPorts | undefined;
   readonly #knownPorts: PortsOf;
-  /** The nodes' answers, keyed by the service's record, so that each update asks again. */
+  /**
+   * The ports that nodes reported for old tasks. The key is the service's in-memory record, which
+   * is new for each update, so that each update asks again.
+   */
   readonly #answers = new WeakMap<Record, Answers>();
   /** The state of each drain, keyed by the node's spec object, which is new for each drain. */
   readonly #drains = new WeakMap<Node['spec'], Drain>();
@@ -133,8 +139,8 @@ export class Predecessors {
   }
 
   /**
-   * Returns the update order and required ports for replacing this task on a drained node.
-   * Undefined while it waits for the node's answer.
+   * Returns the update order and the required ports for replacing this task on a drained node.
+   * Returns undefined while waiting for the node to report the task's ports.
    */
   orderOf({ service, rules }: Omit<Update, 'record'>, row: TaskRow, node: Node): Order | undefined {
     const { startsFirst } = rules;
@@ -152,8 +158,8 @@ export class Predecessors {
   }
 
   /**
-   * Whether this is the service's task that the drain stops last. True for one task per service,
-   * for a limited time.
+   * Whether the drain stops this task last among its service's tasks. The first task asked about is
+   * chosen, and only until the drain has lasted `LAST_REPLICA_MS`.
    */
   leavesLast({ id, serviceId }: TaskRow, node: Node): boolean {
     const { lastTasks, sinceMs } = this.#drainOf(node);
@@ -170,8 +176,7 @@ export class Predecessors {
   }
 
   /**
-   * The fallback for a node that does not answer, so that an update does not depend on any one
-   * host.
+   * The ports to assume if a task's node does not answer, so that no single host blocks an update.
    */
   #lastKnown(row: TaskRow): Served {
     return successionOf(row) ?? { ports: this.#knownPorts(row.serviceId), httpPorts: [] };
@@ -190,7 +195,10 @@ export class Predecessors {
     }
   }
 
-  /** The ports that the slot's new task must serve, or would have to if it were created now. */
+  /**
+   * The ports that the slot's new task must serve. If that task does not exist yet, the ports that
+   * it would get if it were created now.
+   */
   successionIn(view: View, update: Update, rows: readonly TaskRow[]): Succession | undefined {
     const { service, rules, record } = update;
     const [newest] = isObserved(service) ? newestFirst(rows) : [];

@@ -14,7 +14,7 @@ const { ANY } = RestartPolicyRestartCondition;
 
 /**
  * Runs a service whose tasks are rejected for 20 s. By then a slot with the normal backoff has
- * tried three times, and tries next at 35 s.
+ * tried three times, and its next attempt is due at 35 s.
  */
 async function failing(
   spec: Init<ServiceSpec> = LARGE,

@@ -15,10 +15,12 @@ import { serviceKey } from './keys.ts';
 const isPastPreparing = ({ state }: TaskRow): boolean => state >= TaskState.READY;
 
 export class ProbeSlots {
-  /** Services whose other slots may be backing off. */
+  /** The IDs of services whose first slots fail to prepare, so that the rest may be backing off. */
   readonly #failing = new Set<string>();
 
-  /** Whether the service has probe slots, and the last task of each failed to prepare. */
+  /**
+   * Whether the service is large, and the last task in each of its first slots failed to prepare.
+   */
   fail(view: View, { id, spec: { mode } }: Service, { isFresh }: Rules): boolean {
     if (mode?.case !== 'replicated' || mode.value.replicas <= RESTART.probesAbove) return false;
     for (let slot = 1; slot <= RESTART.probeSlots; slot += 1) {
@@ -30,7 +32,7 @@ export class ProbeSlots {
     return true;
   }
 
-  /** Enqueues the service when a probe slot's task has prepared. */
+  /** Ends the other slots' backoff when a task in one of the service's first slots has prepared. */
   onTask(row: TaskRow, old: TaskRow, enqueue: Enqueue): void {
     if (this.#failing.size === 0 || row.slot > RESTART.probeSlots) return;
     if (isPastPreparing(old) || !isPastPreparing(row) || couldNotPrepare(row)) return;

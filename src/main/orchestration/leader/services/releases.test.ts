@@ -128,7 +128,7 @@ for (const [kind, spec] of Object.entries(KINDS)) {
   });
 }
 
-test("[RLS10] a release's job is still retried after its lock could not be renewed for lack of a leader", async () => {
+test("[RLS10] a release's job is still retried if the stack's lock could not be renewed because there was no leader", async () => {
   const fleet = new Fleet();
   const client = clientOf(fleet);
   await client.begin();
@@ -198,7 +198,7 @@ async function afterFailedMigration(): Promise<Fleet> {
   return fleet;
 }
 
-test("[SVC72] a service's old version can restart, scale and move while a newer run of the job that it awaits fails", async () => {
+test("[SVC72] a service's old version can restart, scale and change node while a newer run of the job that it depends on fails", async () => {
   const fleet = await afterFailedMigration();
   fleet.endTask(fleet.wanted[0] ?? '', TaskState.FAILED);
   fleet.begin();

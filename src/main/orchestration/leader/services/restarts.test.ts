@@ -12,7 +12,7 @@ import { global, idsOf, image, noErrors, replicated, world } from './testing/wor
 
 const { NONE, ON_FAILURE, ANY } = RestartPolicyRestartCondition;
 
-test('[SVC2] [SVC113] a replacement waits for its delay and for the old task', async () => {
+test('[SVC2] [SVC113] a replacement waits for the restart delay and for the old task to stop', async () => {
   using w = await world();
   await w.service({ mode: replicated(1n) });
   await w.run();
@@ -34,7 +34,7 @@ test('[SVC2] [SVC113] a replacement waits for its delay and for the old task', a
   noErrors(w);
 });
 
-test('[SVC2] a task that ran for a second is restarted without the minimum delay, but with any configured one', async () => {
+test('[SVC2] a task that ran for a second is restarted without the minimum delay, but a configured delay still applies', async () => {
   for (const [delayMs, first] of [
     [0, TaskState.RUNNING],
     [300, TaskState.READY],

@@ -11,12 +11,13 @@ import type { View } from '../../../cluster/store/view.ts';
 import { volumesOf } from '../../../workloads/volumes/restored-data.ts';
 
 /**
- * For this long after a restore, services also wait for the dependencies of the jobs that they
- * await. Later, a service that only such a job needs must not keep them from starting.
+ * For this long after a restore, a service that waits for a job also waits for that job's own
+ * dependencies. The time is limited so that such an indirect dependency cannot block the service
+ * during normal operation.
  */
 const RECOVERY_MS = 10 * 60_000;
 
-/** The long-running services that the awaited jobs depend on, directly or through other jobs. */
+/** The long-running services that the jobs in `needs` depend on, directly or through other jobs. */
 export function needsBehindJobs(view: View, needs: readonly Need[]): readonly Need[] {
   const found = new Map(needs.map((need) => [need.name, need]));
   for (const { name, condition } of found.values()) {

@@ -1,6 +1,7 @@
 /**
  * The services controller. It keeps the number and version of tasks in line with the specs of
- * services and jobs. It creates and stops their tasks; only a rebalancing move begins elsewhere.
+ * services and jobs. It creates and stops all their tasks, except that a rebalance creates its own
+ * replacement tasks.
  */
 import { mountsOf } from '../../../../shared/model/tasks/docker-socket.ts';
 import { isUnresponsive } from '../../../../shared/model/nodes/node-status.ts';
@@ -64,7 +65,10 @@ export class Services implements Controller {
   /** IDs of the volumes whose restore may keep their stack's tasks stopped. */
   readonly #halting = new Set<string>();
 
-  /** @param early enables early placement; without it, every task is created before it is placed */
+  /**
+   * @param early enables placing tasks before they are stored (`early-placement.ts`). Without it,
+   * every task is stored first and placed afterwards.
+   */
   constructor(leading: Leading, calls?: NodeCalls, early?: EarlyOptions) {
     this.#leading = leading;
     this.#waits = new Waits(leading, calls?.runsContainer);
@@ -111,8 +115,8 @@ export class Services implements Controller {
   }
 
   /**
-   * Enqueues the slots that use a changed volume: their tasks stop for a move's final copy, a
-   * restore or a failover.
+   * Enqueues the slots that use a changed volume. Their tasks must stop for a restore, a failover,
+   * or the final copy of a volume move.
    */
   #onResource(change: Change, enqueue: Enqueue): void {
     const volume = volumeRecords.of(change);
@@ -126,8 +130,8 @@ export class Services implements Controller {
   }
 
   /**
-   * Enqueues the tasks that a volume's restore stops. It reads the store, because a new leader may
-   * replay an old change after later ones.
+   * Enqueues the slots whose tasks must stop for a volume's restore. It reads the volume from the
+   * store rather than from the change, because a new leader may replay an outdated change.
    */
   #haltStack(volumeId: string, enqueue: Enqueue): void {
     this.#leading.store.head((view) => {
@@ -192,8 +196,8 @@ export class Services implements Controller {
     const slot = slotOf(row, { isGlobal: isGlobal(service) });
     enqueue(slotKey(service.id, slot));
     if (ranMs === undefined || !endedByItself(row)) return;
-    // Open the record during an update, because a new leader may see the task end before it has
-    // reconciled the service.
+    // During an update, create the service's in-memory record if it is missing: a new leader may
+    // see the task end before it has reconciled the service.
     const { records } = this.#slots;
     const record = isUpdating(service) ? records.open(service) : records.get(service);
     record?.ledger.noteEnd(slot, row.id, ranMs);
@@ -274,8 +278,8 @@ export class Services implements Controller {
   }
 
   /**
-   * Reconciles a node's global slots, and the slots of its other tasks if the node is lost or has
-   * returned.
+   * Reconciles the global services' slots on a node. If the node is lost or has returned, also
+   * reconciles the slots of its other tasks.
    */
   *#reconcileNode(nodeId: string, isBack: boolean, enqueue: Enqueue): Part {
     const { store } = this.#leading;
@@ -318,7 +322,7 @@ const awaitsStartGate = (row: TaskRow, old: TaskRow): boolean =>
   hasJustPrepared(row, old) &&
   (mountsOf(row.shared().spec).length > 0 ||
     writesSharableData(row.shared().spec) ||
-    // With Compose's defaults, a volume that only the image declares counts too.
+    // For a Compose service, the image may declare a volume that the spec does not show.
     hasComposeDefaults(row.shared().serviceAnnotations));
 
 /**

@@ -47,7 +47,7 @@ function setPending(fleet: Fleet, state: TaskState, err: string): void {
   });
 }
 
-test('[SVC40] a blocked update is reported after the deadline, and continues when there is room', async () => {
+test('[SVC40] a blocked update is reported as stalled after the deadline, and continues once a node has capacity', async () => {
   const everywhere = { mode: { case: 'global', value: {} } } as const;
   const specs = [
     specOf(STOP_FIRST),
@@ -101,7 +101,7 @@ test("[SVC40] a stall's message gives advice for its cause, and changes when the
   }
 });
 
-test('[SVC40] a stalled rollback keeps its cause in the message, and stays a rollback', async () => {
+test('[SVC40] a stalled rollback stays a rollback, and its message still says why the update was rolled back', async () => {
   const spec = specOf(STOP_FIRST);
   const fleet = await running(spec);
   void fleet.apply('b', spec);
@@ -176,7 +176,7 @@ function setDisks(fleet: Fleet, name: string): void {
   });
 }
 
-test('[SVC60] a stop-first update stops no task on a full disk while its replacement has no node', async () => {
+test('[SVC60] a stop-first update keeps a task on a node with a full disk while its replacement has no node', async () => {
   for (const getsSpace of [true, false]) {
     const fleet = await running(specOf(STOP_FIRST));
     setDisks(fleet, 'docker full');

@@ -1,4 +1,7 @@
-/** Reports in a service's update status that the update is stalled, and withdraws the report (SVC40). */
+/**
+ * Reports in a service's update status that the update is stalled, and withdraws the report
+ * (SVC40).
+ */
 import { millisOf } from '../../../../shared/model/time.ts';
 import { stallOf, withStall } from '../../../../shared/model/services/update-stall.ts';
 import type { Service } from '../../../../shared/wire/gen/objects.ts';
@@ -64,8 +67,8 @@ function* blockageOfAll(
 }
 
 /**
- * Writes the stall's reason to the update status, or removes it if undefined. Does nothing if the
- * spec has changed since it was read.
+ * Writes the reason for a stall to the update status, or clears it if `reason` is undefined. Does
+ * nothing if the service's spec has changed since `read`.
  */
 export function* reportStall(slots: Slots, read: Service, reason: string | undefined): Part {
   const service = slots.current(read);

@@ -52,8 +52,8 @@ export function* surveyService(slots: Slots, service: Service, enqueue: Enqueue)
   // Validation rejects a larger replica count. A service that is already stored with one gets no
   // new slots.
   if (wanted !== undefined && wanted <= REPLICAS_MAX) {
-    // A service that was stopped first gets back the slots that have its data, whatever their
-    // numbers.
+    // When a stopped service starts again, first refill the slots that have its data, whatever
+    // their numbers.
     const withData = store
       .head((view) => keptSlotsOf(view, service))
       .filter((slot) => !survey.held.has(slot))

@@ -31,7 +31,7 @@ async function givenUp(message: string): Promise<World> {
 }
 
 for (const mode of [replicated(1n), global]) {
-  test(`[LIVE8] a ${mode.case} task on a down node is kept while the leader holds that node, and not after the hold ends`, async () => {
+  test(`[LIVE8] a ${mode.case} task on a down node is kept while the leader waits for that node to return, and no longer`, async () => {
     using w = await world();
     await w.service({ mode });
     await w.run();
@@ -44,7 +44,7 @@ for (const mode of [replicated(1n), global]) {
   });
 }
 
-test('[LIVE8] draining a down node replaces its tasks even while the leader holds that node', async () => {
+test('[LIVE8] draining a down node replaces its tasks even while the leader waits for that node to return', async () => {
   using w = await world();
   await w.service({ mode: replicated(1n) });
   await w.run();
@@ -55,7 +55,7 @@ test('[LIVE8] draining a down node replaces its tasks even while the leader hold
 });
 
 for (const message of [NODE_MESSAGE.lost, outageMessage({ reason: 'no response', isLost: true })]) {
-  test(`[LIVE9] the task of a node that is down ends once its replacement has a node (${message})`, async () => {
+  test(`[LIVE9] a task on a down node is stopped once its replacement has a node (${message})`, async () => {
     using w = await givenUp(message);
     const other = await w.node();
     await w.run(() => other);
@@ -65,7 +65,7 @@ for (const message of [NODE_MESSAGE.lost, outageMessage({ reason: 'no response',
     );
   });
 
-  test(`[LIVE9] a replacement without a node is withdrawn when the node is back, and the restart delay still applies (${message})`, async () => {
+  test(`[LIVE9] when a down node returns, its task's unassigned replacement is removed, and a later crash gets the normal restart delay (${message})`, async () => {
     using w = await givenUp(message);
     const [kept] = w.running();
     w.stop();
@@ -97,7 +97,7 @@ test('[LIVE9] a task on a lost node is kept even if its slot has a newer task th
   assert.deepEqual(desired(w), [RUNNING, SHUTDOWN]);
 });
 
-test('[LIVE9] a task on a lost node is kept if its replacement was assigned to the same node during a short return', async () => {
+test('[LIVE9] a task on a lost node is kept if its replacement was assigned to that same node while it was briefly back', async () => {
   using w = await givenUp(NODE_MESSAGE.lost);
   const [kept] = w.running();
   const next = w.tasks().find((task) => task.id !== kept?.id) ?? assert.fail();

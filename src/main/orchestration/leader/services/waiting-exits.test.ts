@@ -14,8 +14,8 @@ const { UPDATING, COMPLETED, ROLLBACK_COMPLETED } = UpdateStatusUpdateState;
 const WAITING = { [EXITED_WAITING_LABEL]: 'true' };
 
 /**
- * Returns a cluster whose update's tasks have kept exiting for 40 s while another service starts,
- * with an election halfway.
+ * Returns a cluster in which an update's new tasks have kept exiting for 40 s, while another
+ * service is starting. The leader changed halfway through.
  */
 async function waitingUpdate(maxAttempts = 0): Promise<Fleet> {
   const fleet = new Fleet();
@@ -57,7 +57,7 @@ test('[MNG84] an update does not fail while its task keeps exiting because anoth
   assert.equal(fleet.running('new'), 1);
 });
 
-test('[MNG84] the update fails if the task still exits after the other service has started, or has used up max_attempts', async () => {
+test('[MNG84] an update fails if its task still exits after the service that it waited for has started, or if it uses up max_attempts', async () => {
   const crashing = await waitingUpdate();
   await exitFor(crashing, 30, {});
   for (const fleet of [crashing, await waitingUpdate(2)]) {

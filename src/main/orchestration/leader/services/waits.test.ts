@@ -99,7 +99,7 @@ test('[SVC20] a service can wait for several others, each to have started, be he
   assert.deepEqual(printed(fleet, 'late'), ['ready: waits for cache to be healthy']);
 });
 
-test("[SVC126] with Compose's defaults, a task with a health check counts as started once it has a process", async () => {
+test("[SVC126] for a Compose service's dependents, a task with a health check counts as started once it has a process", async () => {
   const fleet = new Fleet(1n, 1);
   await fleet.pass(100);
   await fleet.write((tx) => {
@@ -132,7 +132,7 @@ test("[SVC126] with Compose's defaults, a task with a health check counts as sta
 });
 
 for (const condition of ['started', 'healthy']) {
-  test(`[SVC132] a task that waits for a port is ${condition} only for the services in its network namespace`, async () => {
+  test(`[SVC132] a task that waits for a port to open counts as ${condition}, but only for dependents that share its network namespace`, async () => {
     const fleet = new Fleet(1n, 1);
     await fleet.pass(100);
     void fleet.apply('late 60000', replicas(1), 'vpn');
@@ -197,7 +197,7 @@ const LOSSES: Readonly<Record<string, (fleet: Fleet) => unknown>> = {
 };
 
 for (const [what, lose] of Object.entries(LOSSES)) {
-  test(`[SVC21] [SVC133] [SVC134] tasks continue, and are replaced, if their dependency ${what}`, async () => {
+  test(`[SVC21] [SVC133] [SVC134] tasks keep running, and are still replaced, if their dependency ${what}`, async () => {
     const fleet = await webWithDb();
     void lose(fleet);
     await fleet.pass(20_000);
@@ -224,7 +224,7 @@ for (const [what, lose] of Object.entries(LOSSES)) {
   });
 }
 
-test('[SVC133] a replacement waits for a dependency that is starting, until that fails', async () => {
+test('[SVC133] a replacement task waits for a dependency that is starting, and stops waiting when the dependency fails', async () => {
   const fleet = await webWithDb();
   void fleet.apply('late 600000', replicas(1), 'db');
   await fleet.pass(5000);
@@ -243,7 +243,7 @@ test('[SVC133] a replacement waits for a dependency that is starting, until that
   assert.equal(fleet.running(), 2, fleet.print());
 });
 
-test('[SVC133] a replacement waits for a migration that has not succeeded, until that is removed', async () => {
+test('[SVC133] a replacement task waits for a migration job that has not succeeded, and starts when the job is removed', async () => {
   const fleet = await webWithDb();
   void fleet.apply('crash 100', job(1), 'migrate');
   void fleet.apply('a', waiting({ migrate: 'completed' }));
@@ -279,7 +279,7 @@ test("[SVC21] an update stops running tasks only once the new tasks' dependencie
   }
 });
 
-test('[SVC21] an update replaces tasks that wait for a dependency, and starts them if it removes the dependency', async () => {
+test('[SVC21] an update replaces tasks that wait for a dependency, and their replacements start if the update removes the dependency', async () => {
   const fleet = new Fleet();
   void fleet.apply('a', waiting({ db: 'healthy' }));
   await fleet.pass(5000);
@@ -323,7 +323,7 @@ test('[SVC127] an earlier completed task with the same spec does not satisfy a d
   }
 });
 
-test("[SVC127] a dependency that returns to a completed spec counts as completed once the intermediate version's task has ended", async () => {
+test('[SVC127] a dependency that is changed back to a spec that had completed counts as completed once the task of the version in between has ended', async () => {
   for (const order of [STOP_FIRST, START_FIRST]) {
     for (const between of ['reject', 'crash 100', 'late 900000']) {
       const fleet = new Fleet();

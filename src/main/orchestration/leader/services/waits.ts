@@ -1,7 +1,7 @@
 /**
- * Tracks services' dependencies. New tasks prepare, and start once all dependencies are met.
- * Replacements wait for fewer of them (SVC133). The state is a cache, recomputed when a
- * dependency changes.
+ * Tracks the dependencies between services. A new task prepares at once, but starts only when all
+ * its service's dependencies are met. A task that replaces one of the same version waits for fewer
+ * of them (SVC133). The state is a cache, recomputed when a dependency changes.
  */
 import { deepEqual } from '../../../../shared/kit/deep-equal.ts';
 import { circleOf, circleText, type Need, needsOf } from '../../../../shared/model/depends-on.ts';
@@ -42,23 +42,26 @@ type Labels = Service['spec']['annotations']['labels'];
 type Waiting = {
   readonly needs: readonly Need[];
   /**
-   * The service's task spec, if it awaits a job, because an earlier run may have completed for that
-   * spec.
+   * The service's task spec, kept only if the service waits for a job. A job that has already
+   * completed for this spec does not block the service.
    */
   readonly task: TaskSpec | undefined;
   /** IDs of the services that it depends on. */
   readonly ids: Set<string>;
   /**
-   * The specs of the jobs that block replacements. Undefined if a dependency of another kind blocks
-   * them too.
+   * The specs of the unfinished jobs that block replacement tasks. Undefined if a long-running
+   * service blocks them too.
    */
   jobs: readonly ServiceSpec[] | undefined;
   /**
-   * The message that says what new tasks wait for: empty if nothing, undefined until it was
-   * checked.
+   * The message that says what new tasks wait for. Empty if all dependencies are met, and undefined
+   * until they have been checked.
    */
   text: string | undefined;
-  /** The same for replacements, which wait only for migrations and for services that are on their way. */
+  /**
+   * Like `text`, for tasks that replace a task of the same version. They wait only for jobs, such
+   * as migrations, and for services that are about to start.
+   */
   replacementText: string;
 };
 
@@ -67,8 +70,9 @@ type SlotWait = Pick<Slot, 'obstacle' | 'isInForce'>;
 const isWaiting = (row: TaskRow): boolean => isLive(row) && row.desiredState === TaskState.READY;
 
 /**
- * Whether a slot's next task takes the place of one of the same version, and of no other that is
- * still live. A forced restart or another placement is the same version.
+ * Whether the slot's next task is a plain replacement rather than an update. That requires that an
+ * earlier task of the slot has the service's current spec, and that no live task has another. Specs
+ * that differ only in placement or by a forced restart count as equal.
  */
 function replacesSameVersion({ spec }: Service, rows: readonly TaskRow[]): boolean {
   const earlier = rows.filter((row) => isKept(row) && !isWaiting(row));
@@ -78,7 +82,10 @@ function replacesSameVersion({ spec }: Service, rows: readonly TaskRow[]): boole
   return rows.filter(isLive).every(isSame) && earlier.some(isSame);
 }
 
-/** Whether a task of this one's version is known to have started. One that was shut down does not show that. */
+/**
+ * Whether any of `rows` with the given task's spec version is known to have started. A task that
+ * was shut down does not count, because its state no longer shows whether it ran.
+ */
 const hasVersionRun = ({ specVersion }: TaskRow, rows: readonly TaskRow[]): boolean =>
   rows.some((row) => row.specVersion === specVersion && STARTED.has(row.state));
 
@@ -93,7 +100,10 @@ const STOPPED = { kind: 'failed', err: 'it was stopped before it completed' } as
 
 const labelsOf = ({ spec }: Service): Labels => spec.annotations.labels;
 
-/** Whether another service waits for this one to complete. That distinguishes a one-shot service from a server that exits. */
+/**
+ * Whether another service waits for this service to complete. That distinguishes a one-shot service
+ * from a server that exits.
+ */
 export function isAwaited(view: View, { spec }: Service): boolean {
   const name = spec.annotations.name.toLowerCase();
   const isNeed = (need: Need): boolean =>
@@ -102,8 +112,8 @@ export function isAwaited(view: View, { spec }: Service): boolean {
 }
 
 /**
- * Whether the service is tied to a host that it monitors, and that host is unavailable. It must
- * then not block its dependents (BIND25).
+ * Whether the service is tied to a host that it monitors, and that host is unavailable. Such a
+ * service must not block its dependents (BIND25).
  */
 function watchesUnavailableHost(view: View, service: Service): boolean {
   if (!staysOnWatchedHost(service.spec)) return false;
@@ -116,8 +126,9 @@ const waitsForPort = (row: TaskRow): boolean =>
   isWanted(row) && row.state === TaskState.STARTING && taskCause(row) === 'port-wait';
 
 /**
- * Whether `service` joins the network namespace of `other`, whose task waits for a port that
- * `service` may be the one to open (SVC132).
+ * Whether `service` shares the network namespace of `other`, and a task of `other` is waiting for a
+ * port to open. `service` may be what listens on that port, so it must not wait for `other`
+ * (SVC132).
  */
 function mayServePortOf(view: View, service: Service, other: Service): boolean {
   const joinsNetwork = joinsOf(containerLabelsOf(service.spec.task)).some(
@@ -159,20 +170,23 @@ export class Waits {
       hasStartedLate(old) ||
       isServing(row, undefined) !== isServing(old, undefined);
     const mayChangeCondition = isStep || row.desiredState !== old.desiredState;
-    // These show only whether the service is on its way.
+    // A task's error and node matter only for whether its service is about to start (`isOnItsWay`).
     if (!mayChangeCondition && row.err === old.err && row.nodeId === old.nodeId) return;
     for (const [id, { ids, text }] of this.#waiting)
       if (ids.has(row.serviceId) && (mayChangeCondition || text !== '')) enqueue(waitKey(id));
   }
 
-  /** Enqueues all dependents, because nodes and failovers decide whether a dependency runs or is on its way. */
+  /**
+   * Enqueues every service that has dependencies. Call it when a node or a failover may have
+   * changed whether a dependency runs or is about to start.
+   */
   checkAll(enqueue: Enqueue): void {
     for (const id of this.#waiting.keys()) enqueue(waitKey(id));
   }
 
   /**
-   * Whether a READY task's error does not show what it currently waits for, for example because its
-   * node overwrote it.
+   * Whether a READY task's error must be rewritten to say what the task waits for. Its node may
+   * have overwritten the error, for example.
    */
   needsReason({ serviceId, state, desiredState, err }: TaskRow): boolean {
     if (this.#waiting.size === 0 || state !== TaskState.READY) return false;
@@ -193,7 +207,10 @@ export class Waits {
     return (isCurrent ? waiting.text : undefined) ?? 'waiting while dependencies are checked';
   }
 
-  /** What the new task of the slot with these tasks waits for, and whether an old one may restart meanwhile. */
+  /**
+   * Returns what a slot's new task waits for, and whether the slot's old version may be restarted
+   * meanwhile. `rows` are the slot's tasks.
+   */
   ofSlot(view: View, service: Service, rows: readonly TaskRow[]): SlotWait {
     const obstacle = this.obstacle(service);
     const waiting = this.#waiting.get(service.id);
@@ -201,7 +218,8 @@ export class Waits {
     if (obstacle === '' || obstacle !== waiting.text) return { obstacle, isInForce: () => false };
     const { jobs, replacementText } = waiting;
     const isReplaced = !isJob(service.spec) && replacesSameVersion(service, rows);
-    // Until the task has prepared, a dependency may still get under way, as after a reboot.
+    // A replacement waits for all dependencies until it has prepared, because a dependency may
+    // still begin to start in that time, as after a reboot.
     const hasPrepared = (row: TaskRow): boolean =>
       isLive(row) && row.state >= TaskState.READY && !isDead(view.nodes.get(row.nodeId));
     return {
@@ -242,8 +260,8 @@ export class Waits {
     Object.assign(waiting, { text, replacementText });
     enqueue(serviceKey(serviceId));
     if (text === '') return;
-    // Reconcile awaited start-first services again: one may have kept its old task only because
-    // nothing awaited its completion (SVC7).
+    // Reconcile the start-first services that this service waits for to complete. Each may have
+    // kept its old task only because nothing was waiting for its completion (SVC7).
     for (const { name, condition } of waiting.needs) {
       const other = this.#leading.store.head((view) => view.services.byName(name));
       if (condition === 'completed' && other && rulesOf(other).startsFirst)
@@ -252,8 +270,9 @@ export class Waits {
   }
 
   /**
-   * Returns the awaited jobs' dependencies that start on restored data. It also watches their other
-   * dependencies, since a later restore stops their tasks.
+   * Returns extra dependencies for a service that waits for jobs: those of the jobs' own
+   * dependencies that start on restored data. It adds all the jobs' dependencies to `ids`, since a
+   * later restore would stop their tasks.
    */
   #restoredNeeds({ needs, ids }: Waiting): readonly Need[] {
     const { store, env } = this.#leading;
@@ -298,7 +317,8 @@ export class Waits {
     if (circle !== undefined) return { is: 'waiting for us', circle: circleText(circle) };
     const isEnough = ({ runs, hasStarted, isBusy }: Progress): boolean =>
       ({ started: hasStarted, healthy: runs, completed: isBusy })[condition ?? 'healthy'];
-    // If only the node's daemon has stopped, the task still serves until the failover (SVC135).
+    // A task on a down node still counts if the node confirms that its container runs. Only the
+    // node's daemon has stopped then, and the task serves until the failover (SVC135).
     const isLost = (view: View, row: TaskRow): boolean =>
       condition !== 'completed' &&
       isKeptUntilFailover(view, row) &&

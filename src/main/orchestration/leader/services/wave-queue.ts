@@ -1,6 +1,6 @@
 /**
- * Admits large batches (*waves*) of early placement a few at a time, so that other work never
- * queues behind all of them (SVC129).
+ * Limits how many large batches of new tasks (*waves*, see `early-placement.ts`) are placed at a
+ * time, so that other work never queues behind all of them (SVC129).
  */
 import type { Part } from '../rows.ts';
 
@@ -13,14 +13,12 @@ export class WaveQueue {
   /** The total size of the batches that were admitted and have not ended. */
   #drafts = 0;
 
-  /**
-   * @param draftsMax no further batch is admitted while the running ones have this many draft tasks
-   */
+  /** @param draftsMax no further batch is admitted while the running ones total this many tasks */
   constructor(draftsMax: number) {
     this.#draftsMax = draftsMax;
   }
 
-  /** Waits until a batch of `size` draft tasks is admitted, and then runs it. */
+  /** Waits until a batch of `size` new tasks is admitted, and then runs it. */
   *inTurn<T>(size: number, wave: Part<T>): Part<T> {
     const { promise, resolve: admit } = Promise.withResolvers<void>();
     const own = { size, admit };

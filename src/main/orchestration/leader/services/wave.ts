@@ -21,20 +21,23 @@ export function* beginWave(slots: Slots, service: Service, ledger: Ledger, wave:
   const asked = { mayBegin: true, othersServe: due.size - dueFirst.size > serving.length };
   ledger.beginWave(begin);
   yield* createPlaced(slots, service, wave, asked);
-  // Record the new tasks in the update's state, and create tasks for the slots that got none.
+  // Record the new tasks in the update's state, and create tasks for the slots that `createPlaced`
+  // did not fill.
   const current = slots.current(service);
   if (current !== undefined) yield* slots.reconcileAll(current, begin, enqueue, asked);
 }
 
-/** The desired state of the new task, if the plan only adds one beside the old task. */
+/**
+ * If the plan's only step is to add a task beside the old one, returns that task's desired state.
+ */
 function additionOf({ isPair, steps }: SlotPlan): TaskState | undefined {
   const [step] = steps;
   return isPair && steps.length === 1 && step?.kind === 'create' ? step.desired : undefined;
 }
 
 /**
- * Creates the batch's new tasks with their nodes. Does nothing if any slot stops a task, because
- * that would change the placement of the others.
+ * Creates the batch's new tasks with their nodes already assigned. Does nothing if any slot's plan
+ * also stops a task, because that would change where the other tasks should go.
  */
 function* createPlaced(
   slots: Slots,
@@ -60,8 +63,8 @@ function* createPlaced(
     if (additionOf(plan) !== common) return undefined;
     return taskLabels(ports.labelsOf(service), succession, trial);
   };
-  // Wait for earlier writes to commit: placement sees only commits, and must know which tasks were
-  // stopped.
+  // Wait for earlier writes to commit: the scheduler sees only committed changes, and must know
+  // which tasks were stopped.
   yield leading.store.settled();
   yield* early.place({ service, desired: () => common, isCurrent, enqueue, labelsOf }, begin);
 }

@@ -40,8 +40,8 @@ export function desiredAndCompleted(
 }
 
 /**
- * The nodes where a global service should have a task, including those whose task has ended and is
- * not restarted.
+ * The nodes where a global service should have a task. A node still counts if its task has ended
+ * and is not restarted.
  */
 function wantedNodes(view: View, tasks: readonly TaskRow[], rules: Rules): ReadonlySet<SlotKey> {
   const isOpen = ({ nodeId }: TaskRow): boolean => gateOf(view.nodes.get(nodeId), rules) === 'open';

@@ -8,12 +8,13 @@ import { NodeStatusState, TaskState } from '../../../../../shared/wire/gen/types
 import type { TaskRow } from '../../../../cluster/store/view.ts';
 
 /**
- * A new task that has neither a node nor an error after this long may need something that the old
- * task holds.
+ * If a new task has neither a node nor an error after this long, assume that it may need a resource
+ * or port that the old task holds.
  */
 const UNPLACED_MS = 10_000;
 /**
- * How often to check whether a node has reconnected to a new leader, since that changes no task.
+ * How often to check whether a node has reconnected to a new leader. This needs polling, because a
+ * reconnection changes no task.
  */
 const RECONNECT_POLL_MS = 1000;
 
@@ -34,7 +35,8 @@ const WAIT: Handover = { kind: 'wait', untilMs: Infinity };
 type Context = {
   readonly nodeOf: (row: TaskRow) => Node | undefined;
   /**
-   * Asks a node to pull the task's image, unless it was asked before, and returns the pull's state.
+   * Asks a node to pull the task's image, and returns the pull's state. Later calls for the same
+   * task only return the state.
    */
   readonly pull: ((row: TaskRow, nodeId: string) => Pull) | undefined;
   readonly nowMs: number;
@@ -54,8 +56,8 @@ export function handoverOf(old: TaskRow, next: TaskRow, context: Context): Hando
   if (next.state >= TaskState.ASSIGNED) return WAIT;
   const untilMs = next.createdAtMs + UNPLACED_MS;
   if (next.err === '' && nowMs < untilMs) return { kind: 'wait', untilMs };
-  // The new task may need what the old one holds, and would then go to the same node, so pull there
-  // first.
+  // The new task may be waiting for the old task's resources or ports. It would then go to the old
+  // task's node, so pull the image there before stopping the old task.
   const node = nodeOf(old);
   if (node?.status.state !== NodeStatusState.READY)
     return { kind: 'wait', untilMs: nowMs + RECONNECT_POLL_MS };

@@ -20,8 +20,8 @@ export type Watch = {
 };
 
 /**
- * Whether a task in its monitor period was last reported before this leader's term, so that it may
- * have failed since.
+ * Whether a task may have failed unnoticed during an election: it has a monitor period, and its
+ * last status report came before this leader's term.
  */
 export const isUnconfirmed = (
   row: TaskRow,
@@ -29,8 +29,11 @@ export const isUnconfirmed = (
 ): boolean => monitorMs > 0 && lastReportMs(row) < ledSinceMs;
 
 /**
- * When a node will have reported its tasks to this leader or, if it has not reconnected, when to
- * check again.
+ * The time by which this leader can assume that it has the node's task statuses: `REPORT_MS` after
+ * the node reconnected.
+ *
+ * For a node that has not reconnected yet, this is `REPORT_MS` from now, so the caller checks again
+ * then. For a dead node it is 0.
  */
 export function reportedAtMs(
   node: Node | undefined,

@@ -1,8 +1,12 @@
 /**
- * A move replaces a running task with one of the same spec on another node. Its whole state is the new task, which
- * names the old one in a label, so a new leader continues it. The old task stops only when the new one has passed
- * the monitor period. In every other case the new one is withdrawn, and the slot is as it was before.
- * A rebalance chooses the node, and a drain leaves that to the scheduler (SVC95).
+ * A *move* replaces a running task with a task of the same spec on another node. A rebalance
+ * chooses that node itself, and a drain leaves the choice to the scheduler (SVC95).
+ *
+ * The old task stops only when the new task has passed the monitor period. If the new task does not
+ * get that far, it is removed, and the slot is as it was before.
+ *
+ * A move's only state is a label on the new task with the old task's ID, so a new leader can
+ * continue it.
  */
 import { MOVED_FROM_LABEL } from '../../../../../shared/model/placement/rebalance.ts';
 import type { Succession } from '../../../../../shared/model/services/succession.ts';
@@ -14,20 +18,19 @@ import { monitorEndsAtMs } from './monitor-period.ts';
 import type { Rules } from './rules.ts';
 import { findsNoNode, isLost } from './tasks.ts';
 
-/** Time limits for a move's new task, counted from its creation: to be assigned, and to run. */
+/** How long a move's new task may take, from its creation, to get a node and to run. */
 const DEADLINE_MS = { placed: 60_000, running: 600_000 } as const;
 
-/**
- * How long a drain keeps the old task while the new one fits no node, or waits for a dependency.
- */
+/** How long a drain keeps the old task while the new task waits for a node or a dependency. */
 const DRAIN_WAIT_MS = { node: 10_000, dependency: 60_000 } as const;
 
 /** A running task on a drained node that may stay until its replacement serves. */
 export type Leaving = {
   readonly row: TaskRow;
   /**
-   * Returns the update order for replacing it. Undefined while the drain waits for the node to
-   * report the task's ports, or for another replica to serve.
+   * Returns whether the replacement starts first, and which ports it must serve. Returns undefined
+   * while the drain must wait: for the node to report the task's ports, or for another replica to
+   * serve.
    */
   readonly order: () => Order | undefined;
 };
@@ -41,7 +44,8 @@ export type Move = {
 };
 
 /**
- * Whether a replica has a node ID before it is assigned, which is true only of a move's new task.
+ * Whether a replicated task has a node ID before it is ASSIGNED. That happens only to a task that a
+ * rebalance created to move a replica.
  */
 export const isPreassigned = (row: TaskRow): boolean =>
   row.slot > 0 && row.state < TaskState.ASSIGNED && row.nodeId !== '';
@@ -49,8 +53,8 @@ export const isPreassigned = (row: TaskRow): boolean =>
 export const movedFromOf = (row: TaskRow): string | undefined => row.label(MOVED_FROM_LABEL);
 
 /**
- * Finds the move in progress among a replicated slot's tasks. Labels are decoded only if there may
- * be one.
+ * Finds a task of this replicated slot that is being moved to another node, and its replacement. To
+ * save time, it decodes labels only if the tasks' states allow for a move.
  */
 export function moveIn(rows: readonly TaskRow[]): Move | undefined {
   const wanted = rows.filter(isWanted);
@@ -126,7 +130,10 @@ function delayOf(next: TaskRow, { obstacle, ledSinceMs, nowMs }: MoveContext): s
   return isHeld && waitedMs >= DRAIN_WAIT_MS.dependency ? obstacle : undefined;
 }
 
-/** Whether a task stays on its drained node because a start-first update, or its rollback, is replacing the slot's tasks (SVC123). */
+/**
+ * Whether a task keeps running on its drained node because a start-first update or rollback is
+ * already replacing it (SVC123).
+ */
 export function staysForUpdate(rows: readonly TaskRow[], context: MoveContext): boolean {
   const { leaving, rules, nodeOf, nowMs } = context;
   if (leaving === undefined || rules.isPaused) return false;

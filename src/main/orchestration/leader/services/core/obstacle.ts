@@ -6,7 +6,10 @@ import { CAUSE_WORDS } from '../../../../../shared/model/tasks/task-cause.ts';
 /** The state of the service that is depended on. */
 export type DependencyState =
   | { readonly is: 'missing' }
-  /** The job has already completed once for the dependent's spec, so later runs do not block it. */
+  /**
+   * The dependency is a job that has already completed for the dependent service's current spec, so
+   * the job's later runs do not block that service.
+   */
   | { readonly is: 'completed earlier' }
   | { readonly is: 'waiting for us'; readonly circle: string }
   | {
@@ -25,8 +28,8 @@ const GOALS: Readonly<Record<Condition, string>> = {
 };
 
 /**
- * Describes an unmet dependency, such as `db to be healthy`, with the reason if it cannot be met.
- * Undefined if it is met.
+ * Describes an unmet dependency, such as `db to be healthy`, and adds the reason if it can never be
+ * met. Returns undefined for a dependency that is met.
  */
 export function obstacleOf(
   { name, condition }: Need,

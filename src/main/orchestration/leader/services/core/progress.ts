@@ -26,11 +26,14 @@ export type Outcome =
   /** A slot has failed, and will not be retried. */
   | { readonly kind: 'failed'; readonly err: string };
 
-/** A task with a health check is STARTING from just before its container starts until it is healthy. */
+/**
+ * Whether a task's container has started, healthy or not. The state alone does not show that: with
+ * a health check, a task is STARTING from just before its container starts until it is healthy.
+ */
 function countsAsStarted({ spec }: Service, row: TaskRow, node: Node | undefined): boolean {
   if (row.state !== TaskState.STARTING) return row.state > TaskState.STARTING;
-  // Without a health check in the spec, only the `health-wait` cause shows that the container runs
-  // and its image's check is failing.
+  // The spec has no health check, but the image may have one. Only the cause `health-wait` then
+  // shows that the container runs and is not healthy yet.
   if (!hasHealthCheck(spec)) return taskCause(row) === 'health-wait';
   // The process ID shows that the container has started, but only some nodes report it while the
   // task is STARTING.
@@ -42,11 +45,11 @@ function countsAsStarted({ spec }: Service, row: TaskRow, node: Node | undefined
 }
 
 export class Progress {
-  /** Whether a task serves, and has passed its health check. */
+  /** Whether any task serves, and has passed its health check. */
   runs = false;
-  /** Whether a task was started, healthy or not. */
+  /** Whether any task has started, healthy or not. */
   hasStarted = false;
-  /** Whether a task that is meant to run has not ended yet. */
+  /** Whether any task that is meant to run has not ended yet. */
   isBusy = false;
   readonly #rules: Rules;
   readonly #service: Service;
@@ -64,7 +67,8 @@ export class Progress {
     if (this.#rules.isJob && !isFresh) return;
     if (this.#isDropped(row, node)) return;
     this.#slots.add(row, isFresh);
-    // It gets no further attempt, and Compose too would start its dependents.
+    // A task that failed permanently during its deploy counts as started, because Docker Compose
+    // would start its dependents too.
     this.hasStarted ||= isFresh && row.label(FAILED_IN_DEPLOY_LABEL) !== undefined;
     if (!isWanted(row) || hasEnded(row)) return;
     this.isBusy = true;
@@ -74,8 +78,8 @@ export class Progress {
   }
 
   /**
-   * Whether a global job ignores this task, because its node is drained, down or removed. A failure
-   * that has used up limited retries still counts.
+   * Whether a global job ignores this task because its node is drained, down or removed. A task
+   * that ended on its own is never ignored if the job has `max_attempts`.
    */
   #isDropped(row: TaskRow, node: Node | undefined): boolean {
     const rules = this.#rules;
@@ -84,7 +88,7 @@ export class Progress {
     return ['closed', 'gone'].includes(gateOf(node, rules)) && restartOf([row], rules).again;
   }
 
-  /** Slots that have not completed; their newest task decides whether they restart. */
+  /** The slots that have not completed. Each may yet be restarted, or have failed permanently. */
   get unsure(): readonly SlotKey[] {
     return [...this.#slots.unfinished];
   }
@@ -103,7 +107,10 @@ export class Progress {
   }
 }
 
-/** The error of a permanently failed slot; undefined if a task is active or will follow. */
+/**
+ * Returns the error of a slot that has failed permanently. Returns undefined if the slot has an
+ * active task, or will get another.
+ */
 export function failureOf(
   rows: readonly TaskRow[],
   rules: Rules,

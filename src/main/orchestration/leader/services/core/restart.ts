@@ -1,4 +1,4 @@
-/** Decides whether and when an ended task is restarted. No other code does. */
+/** The only place that decides whether and when an ended task is restarted. */
 import { hasComposeDefaults } from '../../../../../shared/model/compose-defaults.ts';
 import { durationMs } from '../../../../../shared/model/time.ts';
 import { RestartPolicyRestartCondition, TaskState } from '../../../../../shared/wire/gen/types.ts';
@@ -12,23 +12,31 @@ import { isRun } from '../../../../../shared/model/services/runs.ts';
 export const RESTART = {
   /** Default delay between the end of a task and the start of the next. */
   delayMs: 5000,
-  /** A shorter delay is raised to this, so that a crash loop cannot flood the node and the raft log. */
+  /**
+   * A shorter delay is raised to this, so that a crash loop cannot flood the node and the raft log.
+   */
   delayMinMs: 500,
   /**
    * A task that lasted this long since its creation is not in a crash loop, so `delayMinMs` does
    * not apply.
    */
   steadyMs: 1000,
-  /** With Compose's defaults, the default delay does not apply to a task that lasted this long. */
+  /**
+   * For a service deployed from a Compose file, the default delay does not apply to a task that
+   * lasted this long.
+   */
   composeSteadyMs: 10_000,
-  /** The delay doubles each time a task cannot be prepared, up to this or the configured delay if that is longer. */
+  /**
+   * The limit of the backoff, which doubles each time a task fails to prepare. A longer configured
+   * restart delay overrides it.
+   */
   retryMaxMs: 60_000,
   /**
-   * The number of a service's first slots that act as probes: while all fail to prepare, the other
-   * slots retry only every `retryMaxMs`.
+   * How many of a large service's first slots act as *probes*. While all their tasks fail to
+   * prepare, the other slots retry only every `retryMaxMs`.
    */
   probeSlots: 10,
-  /** Probe slots apply only to services with more replicas than this. */
+  /** Only services with more replicas than this use `probeSlots`. */
   probesAbove: 100,
 } as const;
 
@@ -40,11 +48,11 @@ export type Next = {
   /** The earliest time to start the replacement. */
   readonly startAtMs: number;
   /**
-   * Whether the replacement is created sooner if a task in one of the first slots prepares
-   * successfully.
+   * Whether the replacement is created before `createAtMs` if a task in one of the service's first
+   * slots (`RESTART.probeSlots`) prepares successfully.
    */
   readonly awaitsProbeSlot?: boolean;
-  /** Why no task follows, if the last task's status does not show that. */
+  /** Why the task is not replaced, if its status does not already show that. */
   readonly whyNot?: string;
 };
 
@@ -60,10 +68,11 @@ const AT_ONCE: Next = { again: true, createAtMs: 0, startAtMs: 0 };
 const { NONE, ON_FAILURE, ANY } = RestartPolicyRestartCondition;
 
 /**
- * Decides the restart of a slot from its newest task.
+ * Decides from a slot's newest task whether and when the slot is restarted.
  *
  * @param rows the slot's tasks, newest first, without those being removed
- * @param probesFail whether the last task of every probe slot failed to prepare
+ * @param probesFail whether the last task in each of the service's first slots
+ * (`RESTART.probeSlots`) failed to prepare
  */
 export function restartOf(
   rows: readonly TaskRow[],
@@ -97,15 +106,15 @@ export function restartOf(
   const delayMs = restartDelayMs(newest);
   if (newest.state === TaskState.REJECTED) {
     const ownMs = pauseMs(rows, delayMs);
-    // With `max_attempts`, the probe slots would stop retrying, and the other slots would wait for
-    // them in vain.
+    // Back off behind the service's first slots only without `max_attempts`. With it, those slots
+    // would stop retrying, and the others would wait for them in vain.
     const follows = probesFail && newest.slot > RESTART.probeSlots && maxAttempts === 0;
     const awaitsProbeSlot = follows && ownMs < RESTART.retryMaxMs;
     const atMs = endMs + (awaitsProbeSlot ? RESTART.retryMaxMs : ownMs);
     return { again, createAtMs: atMs, startAtMs: atMs, awaitsProbeSlot };
   }
-  // The task did prepare, so only the next task's start is delayed; that task may prepare
-  // meanwhile.
+  // The ended task had prepared successfully, so only its replacement's start is delayed. The
+  // replacement may prepare meanwhile.
   return { again, createAtMs: endMs, startAtMs: endMs + delayMs };
 }
 
@@ -132,7 +141,10 @@ function sameVersion([newest, ...older]: readonly TaskRow[]): TaskRow[] {
   return [newest, ...(other === -1 ? older : older.slice(0, other))];
 }
 
-/** Counts tasks that ended on their own, within the window (if any) before the newest one's end. */
+/**
+ * Counts the tasks of the newest version that ended on their own. With a restart window, only those
+ * count that ended at most `windowMs` before the last of them.
+ */
 function attempts(rows: readonly TaskRow[], windowMs: number): number {
   const ended = sameVersion(rows).filter(endedByItself);
   const [newest] = ended;

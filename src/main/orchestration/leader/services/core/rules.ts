@@ -28,7 +28,9 @@ export type Rules = {
   readonly isJob: boolean;
   /** Whether the user has stopped the service. A stopped global service has no slots. */
   readonly isStopped: boolean;
-  /** Whether no task may start, because the job is stopped or its run was abandoned. */
+  /**
+   * Whether a job may start no tasks: the user stopped it, or its deploy failed or was rolled back.
+   */
   readonly isHalted: boolean;
   /** The desired state of a started task: RUNNING, or COMPLETE for a job. */
   readonly goal: TaskState;
@@ -83,8 +85,8 @@ export function configOf({ spec, updateStatus }: Service): UpdateConfig | undefi
 }
 
 /**
- * The monitor period of new tasks, at least 0, because a stored rollback config may have a negative
- * one.
+ * The monitor period of new tasks. It is clamped to 0, because a stored rollback config may have a
+ * negative value.
  */
 export const monitorMsOf = (service: Service): number =>
   Math.max(0, durationMs(configOf(service)?.monitor, defaultMonitorMsOf(service.spec)));

@@ -24,8 +24,9 @@ export type Blockage = {
 };
 
 /**
- * Why the newest task of a slot cannot be assigned to a node; undefined if it is not blocked. A task that pulls its
- * image, starts, or waits for another service is not blocked. Neither is one whose predecessor is still stopping.
+ * Returns why the newest task of a slot cannot be assigned to a node; undefined if it is not
+ * blocked. A task is not blocked while it pulls its image, starts, waits for another service, or
+ * waits for the slot's old task to stop.
  */
 export function blockageOf(
   rows: readonly TaskRow[],

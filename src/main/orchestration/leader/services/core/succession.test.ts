@@ -19,7 +19,7 @@ function declaring(words: string): ServiceSpec {
   });
 }
 
-test('[SVC92] a new task must serve the declared ports that the old task served or, if there are none, any port', () => {
+test('[SVC92] a new task must serve the declared ports that the old task served, or any port if the old task served no declared one', () => {
   const served = { ports: [8000, 9100], httpPorts: [8000] };
   for (const [before, after, expected] of [
     ['80:8000', '80:8000', 'listen on 8000, reply on 8000'],

@@ -1,4 +1,7 @@
-/** Derives from an old task's ports where its replacement must listen and reply (SVC92). */
+/**
+ * Computes a *succession*: the ports on which a new task must listen, and reply to HTTP, before it
+ * counts as running. They derive from the ports that the old task served (SVC92).
+ */
 import { declaredTcpPorts } from '../../../../../shared/model/services/declared-ports.ts';
 import {
   type Succession,
@@ -17,8 +20,9 @@ const fixedTcpPorts = ({ endpoint }: Declaring) =>
   );
 
 /**
- * The old task's ports that correspond to the new task's `port`: the same number, and the former
- * target of any published port that now leads to it.
+ * Returns the container ports of the old spec (`before`) that match `port` in the new spec. One is
+ * `port` itself. The others had the same published port: if `80:3000` became `80:8000`, port 8000
+ * matches both 8000 and 3000.
  */
 function formerPorts(port: number, spec: ServiceSpec, before: Declaring): number[] {
   const published = fixedTcpPorts(spec)
@@ -29,10 +33,11 @@ function formerPorts(port: number, spec: ServiceSpec, before: Declaring): number
 }
 
 /**
- * Returns the ports on which the replacement of a running task must listen and reply. Undefined if
- * the old task listened on none, or only on ports that the Compose file no longer declares.
+ * Returns the ports on which the replacement of a running task must listen and reply to HTTP.
+ * Returns undefined if the old task listened on no port, or only on ports that the Compose file no
+ * longer declares.
  *
- * @param before what the old task's spec declared
+ * @param before the old task's spec
  */
 export function successionAfter(
   served: Served,
@@ -53,8 +58,8 @@ export function successionAfter(
 }
 
 /**
- * Returns the ports for a task that replaces no running task. It waits until it listens where an
- * earlier task did, but does not fail if it never does.
+ * Returns the ports for a new task that replaces no running task. The task waits until it listens
+ * on the ports that an earlier task did (`known`), but does not fail if it never does.
  */
 export function successionOfKnown(known: Served, spec: ServiceSpec): Succession | undefined {
   const succession = successionAfter(known, spec, spec);

@@ -56,12 +56,14 @@ export class Standings {
   }
 
   /**
-   * The slots to remove so that `replicas` remain. Running slots are kept first, then those on
-   * preferred nodes, then those on nodes with the fewest of the service's tasks (the most, if it
-   * packs), then lower numbers. Among running slots, and among the others, those that are
-   * mid-update or unplaced are removed first.
+   * Returns the slots to remove so that `replicas` remain. Slots are kept in this order:
    *
-   * @param holders slots that hold a volume, which are removed last
+   * 1. Slots in `holders`, which hold a volume.
+   * 2. Running slots.
+   * 3. Slots with one placed task, before those that are mid-update or have no node.
+   * 4. Slots on nodes that match the service's affinities.
+   * 5. Slots on nodes with the fewest of the service's tasks, or with the most under `pack`.
+   * 6. Lower slot numbers.
    */
   surplus(
     replicas: number,
@@ -73,7 +75,8 @@ export class Standings {
     const packs = this.#preferences.some(({ by }) => by === 'pack');
     const ranked = [...onNodes].flatMap(([nodeId, onNode], at) => {
       const dislike = this.#dislike(nodeOf(nodeId));
-      // With `pack`, of equally full nodes one is emptied completely before the next loses a task.
+      // With `pack`, if several nodes have equally many tasks, empty one completely before the next
+      // loses any.
       const packed = at - onNode.length * onNodes.size;
       return onNode.map((summary, copy) => ({ summary, dislike, rank: packs ? packed : copy }));
     });
@@ -94,7 +97,7 @@ export class Standings {
       .map(({ summary }) => summary.slot);
   }
 
-  /** Lower for a node that meets the affinities. An earlier affinity outweighs all later ones. */
+  /** A penalty for the affinities that the node fails. An earlier one outweighs all later ones. */
   #dislike(node: Node | undefined): number {
     let dislike = 0;
     for (const preference of this.#preferences) {

@@ -41,7 +41,7 @@ test("[SVC17] a task that is created as PENDING has its spec's host ports in its
   );
 });
 
-test('[SVC17] a task is created as NEW if it or its service needs or still holds a network, address or ingress port', () => {
+test('[SVC17] a task is created as NEW if its service uses a network or an ingress port, or still has a virtual IP or ingress port allocated', () => {
   const network = { target: 'net' };
   const published = { targetPort: 80, publishedPort: 8080, publishMode: INGRESS };
   const wanting: readonly Init<Service>[] = [

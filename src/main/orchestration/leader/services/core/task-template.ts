@@ -10,8 +10,9 @@ import type { Timestamp } from '../../../../../shared/wire/gen/well-known.ts';
 import type { Init } from '../../../../../shared/wire/runtime.ts';
 
 /**
- * A task without ID, slot, node and name. A task that needs no allocation starts as PENDING with
- * its final endpoint, which saves one of its four writes and one wait.
+ * Returns a task without ID, slot, node and name. A task that needs nothing from the allocator is
+ * created as PENDING, with its final endpoint. That saves one of its four writes, and the wait for
+ * the allocator.
  *
  * @param desiredState RUNNING, or READY if its start is delayed
  */

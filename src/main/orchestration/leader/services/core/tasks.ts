@@ -29,8 +29,8 @@ export const wasPlaced = (row: TaskRow): boolean =>
   hasEnded(row) ? row.appliedAtMs !== 0 : row.state >= TaskState.ASSIGNED;
 
 /**
- * Whether a task's node was told to start it. A disconnected node may have done so without
- * reporting it.
+ * Whether a task may have started, because its node was told to start it. A disconnected node may
+ * have done so without reporting it.
  */
 export const mayHaveStarted = (row: TaskRow): boolean =>
   row.state >= TaskState.ASSIGNED && row.desiredState > TaskState.READY;
@@ -40,8 +40,8 @@ export const findsNoNode = (row: TaskRow | undefined): boolean =>
   row?.state === TaskState.PENDING && row.err !== '';
 
 /**
- * Whether a task ended before it was running and healthy. On every executor, a failed task keeps
- * the message of its last step.
+ * Whether a task ended before it was running and healthy. The message shows that, because all
+ * executors leave a failed task with the message of its last step.
  */
 export const neverRan = ({ state, message }: TaskRow): boolean =>
   state === TaskState.REJECTED || (state === TaskState.FAILED && message === 'starting');
@@ -50,13 +50,16 @@ export const neverRan = ({ state, message }: TaskRow): boolean =>
 export const couldNotPrepare = (row: TaskRow): boolean =>
   row.state === TaskState.REJECTED && endedByItself(row);
 
-/** The time of a task's last status: by the leader's clock, if a leader recorded it. */
+/**
+ * The time of a task's last status: by the leader's clock if a leader recorded it, otherwise the
+ * status's own timestamp.
+ */
 export const lastReportMs = (row: TaskRow): number =>
   row.appliedAtMs === 0 ? row.statusAtMs : row.appliedAtMs;
 
 /**
- * Whether a node's tasks must run elsewhere: it is removed, drained, or down and no longer waited
- * for by the leader. An UNKNOWN node is not lost.
+ * Whether a node's tasks must run elsewhere. That is so if the node is removed, is drained, or is
+ * down and the leader has stopped waiting for it. An UNKNOWN node is not lost.
  */
 export const isLost = (node: Node | undefined): boolean =>
   node === undefined || isGivenUp(node) || isDrained(node);

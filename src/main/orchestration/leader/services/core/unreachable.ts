@@ -11,15 +11,15 @@ import { TaskState } from '../../../../../shared/wire/gen/types.ts';
 import type { TaskRow } from '../../../../cluster/store/view.ts';
 import type { Rules } from './rules.ts';
 
-/** Whether a task is kept until its replacement has a node. */
+/** Whether a running task on an unresponsive node is kept until its replacement has a node. */
 export function isKeptUntilReplaced(row: TaskRow, node: Node | undefined, rules: Rules): boolean {
   if (rules.isGlobal || rules.isJob || row.state !== TaskState.RUNNING) return false;
   return isUnresponsive(node) && !isDrained(node) && rules.isFresh(row, node);
 }
 
 /**
- * Whether a waiting task was created to replace `running`, which has the same spec and whose node
- * has returned.
+ * Whether `row` is a waiting replacement that is not needed, because the task that it was to
+ * replace (`running`) has the same spec and still runs.
  */
 export const isNeedlessReplacement = (row: TaskRow, running: TaskRow): boolean =>
   row.desiredState === TaskState.READY &&

@@ -2,7 +2,9 @@
 import type { TaskRow } from '../../../../cluster/store/view.ts';
 
 export type VolumeWait = {
-  /** The message for the task's error; empty during the short wait that every start has. */
+  /**
+   * The text to show as the task's error. Empty during the short wait that precedes every start.
+   */
   readonly text: string;
   /** When the wait ends by itself; Infinity if only a change of the store can end it. */
   readonly untilMs: number;
@@ -19,8 +21,8 @@ export type SlotVolumes = {
    */
   readonly outlastsDrain: (row: TaskRow) => boolean;
   /**
-   * Whether an assigned task must stop, because its data is being restored or copied for the last
-   * time in a move.
+   * Whether an assigned task must stop because its data is being restored, or because a volume move
+   * is making its final copy.
    */
   readonly mustStop: (row: TaskRow) => boolean;
   /** Whether a task was rejected for a missing volume that a user has since reset or adopted. */

@@ -43,7 +43,7 @@ export class Fleet extends LeaderLab {
   startMs = (row: TaskRow): number => behaviourOf(imageOf(row)).afterMs;
   /** Whether tasks finish pulling their image. Call `wake` after setting it. */
   prepares = true;
-  /** The simulated node RPCs, which take effect at the next `begin`. */
+  /** The simulated node RPCs. A change takes effect at the next call of `begin`. */
   puller: Puller | undefined;
   inspectPorts: InspectPorts | undefined;
   runsContainer: RunsContainer | undefined;
@@ -135,8 +135,8 @@ export class Fleet extends LeaderLab {
   }
 
   /**
-   * Counts the tasks of `web` that run, are meant to, and are on a ready node; optionally only
-   * those of one image.
+   * Counts the tasks of `web` that are running, are meant to run, and are on a ready node. With
+   * `image`, counts only that image's tasks.
    */
   running(image?: string): number {
     return this.store.head(

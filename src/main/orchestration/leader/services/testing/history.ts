@@ -193,7 +193,8 @@ export class RandomHistory {
     const service = view.services.get(row.serviceId);
     const node = view.nodes.get(row.nodeId);
     if (service === undefined || row.state !== TaskState.RUNNING || isLost(node)) return;
-    // Both orders must be start-first, because a rollback may have completed in the same commit.
+    // Check only if both the update order and the rollback order are start-first, because a
+    // rollback may have completed in the same commit.
     const { update, rollback } = service.spec;
     if (update?.order !== START_FIRST || rollback?.order !== START_FIRST) return;
     const another = inSlot.some(
