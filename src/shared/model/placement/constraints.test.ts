@@ -1,4 +1,4 @@
-/** Placement constraints: what parses, with which words it is refused, and what matches. */
+/** Tests the parsing of placement constraints, their error messages, and which nodes they match. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import {
@@ -31,7 +31,7 @@ function match(expression: string, node: ConstraintSubject = subject): boolean {
   return matchesConstraints(parsed.constraints, node);
 }
 
-test('constraints that do not parse say why', () => {
+test('an invalid constraint gets an error that says why', () => {
   for (const [expression, error] of [
     ['', 'constraint expected one operator from ==, !='],
     ['node.id', 'constraint expected one operator from ==, !='],
@@ -51,7 +51,7 @@ test('constraints that do not parse say why', () => {
   }
 });
 
-test('constraints that parse keep their parts, trimmed', () => {
+test('a valid constraint is split into its trimmed parts', () => {
   assert.deepEqual(parseConstraints([' node.labels.a-b_c.D != x: (y)*?+[]\\^$|/z ', '_a==B']), {
     ok: true,
     constraints: [
@@ -69,7 +69,7 @@ test('the first bad constraint is the one reported', () => {
   });
 });
 
-test('keys and values compare without case, label names with it', () => {
+test('keys and values are case-insensitive, and label names are case-sensitive', () => {
   for (const [expression, want] of [
     ['node.id==n1', true],
     ['NODE.ID==N1', true],
@@ -94,14 +94,14 @@ test('keys and values compare without case, label names with it', () => {
   }
 });
 
-test('a key that nobody knows matches no node, whatever the operator', () => {
+test('an unknown key matches no node, whatever the operator', () => {
   for (const key of ['node.color', 'labels.zone', 'node.labels.', 'engine.id']) {
     assert.equal(match(`${key}==x`), false, key);
     assert.equal(match(`${key}!=x`), false, key);
   }
 });
 
-test('node.ip takes an address or a block, and nothing else', () => {
+test('node.ip takes an address or a CIDR block, and nothing else', () => {
   for (const [expression, want] of [
     ['node.ip==10.0.7.9', true],
     ['node.ip!=10.0.7.9', false],
@@ -128,7 +128,7 @@ test('all constraints must hold', () => {
   assert.equal(matchesConstraints(parsed.constraints.slice(0, 1), subject), true);
 });
 
-test('a stored node without a description is seen with empty values', () => {
+test('a stored node without a description has empty values', () => {
   const bare = constraintSubject(Node.create({ id: 'x' }));
   assert.equal(bare.role, 'worker');
   assert.equal(match('node.hostname!=a', bare), true);
@@ -159,7 +159,7 @@ test('a stored node without a description is seen with empty values', () => {
   }
 });
 
-test('a label descriptor names a value, an empty one or nothing', () => {
+test("a label descriptor gives the label's value, '' for a missing label, and undefined if it is invalid", () => {
   assert.equal(subjectLabel('node.labels.zone', subject), 'East');
   assert.equal(subjectLabel('engine.labels.zone', subject), '');
   assert.equal(subjectLabel('node.hostname', subject), undefined);

@@ -1,9 +1,8 @@
 /**
  * Placement constraints: `key==value` and `key!=value` over the facts of a node.
  *
- * One reading of them for everybody who asks: the control API refuses what does not parse, the
- * placement engine and the leader match. Values compare without regard to case; what a node
- * does not say compares as the empty string; a key that nobody knows matches no node at all.
+ * The control API, the scheduler and the leader share this parser and matcher. Values are case-
+ * insensitive, and a value that a node lacks is the empty string. An unknown key matches no node.
  */
 import { contains, parseAddress, parseSubnet, type Address } from '../addresses.ts';
 import { isFormerManager } from '../nodes/engine-managers.ts';
@@ -18,16 +17,16 @@ export type Constraint = {
   readonly value: string;
 };
 
-/** Parsed constraints, or the text that tells the user what is wrong with the first bad one. */
+/** The parsed constraints, or the error message for the first invalid one. */
 export type ParsedConstraints =
   | { readonly ok: true; readonly constraints: readonly Constraint[] }
   | { readonly ok: false; readonly error: string };
 
-/** What constraints can see of a node. */
+/** The properties of a node that constraints can test. */
 export type ConstraintSubject = {
   readonly id: string;
   readonly hostname: string;
-  /** The address the node is seen at; empty when it never was. */
+  /** The address from which the node connects; empty if it never has. */
   readonly address: string;
   /**
    * An engine that was a manager until a takeover still counts as one. Any other engine on the host of a Skein
@@ -63,7 +62,7 @@ export function parseConstraints(expressions: readonly string[]): ParsedConstrai
   return { ok: true, constraints };
 }
 
-/** One constraint, or its error text. `==` is looked for first, wherever it stands. */
+/** Parses one constraint, or returns its error message. `==` takes precedence over `!=`. */
 function parseConstraint(expression: string): Constraint | string {
   const operator = OPERATORS.find((candidate) => expression.includes(candidate));
   if (operator === undefined) return 'constraint expected one operator from ==, !=';
@@ -96,7 +95,7 @@ function matchesConstraint(constraint: Constraint, subject: ConstraintSubject): 
   return (actual.toLowerCase() === constraint.value.toLowerCase()) === wanted;
 }
 
-/** What the node says for a key: '' when it says nothing, undefined when there is no such key. */
+/** The node's value for a key: '' if it has none, and undefined if the key is unknown. */
 function subjectValue(key: string, subject: ConstraintSubject): string | undefined {
   switch (key.toLowerCase()) {
     case 'node.id':
@@ -154,7 +153,7 @@ function unmapped(address: Address | undefined): Address | undefined {
   return { family: 4, value: address.value & 0xffff_ffffn };
 }
 
-/** Tells whether nodes meet the constraints; those that do not parse are met by none. */
+/** Returns a test of whether a node meets the constraints. No node meets an invalid constraint. */
 export function constraintTest(constraints: readonly string[]): (node: Node) => boolean {
   const parsed = parseConstraints(constraints);
   if (!parsed.ok) return () => false;
@@ -166,7 +165,7 @@ function constraintRole({ role, spec }: Node): ConstraintSubject['role'] {
   return localManagerOf(spec) === undefined ? 'worker' : 'both';
 }
 
-/** What constraints see of a stored node. */
+/** Extracts the properties that constraints can test from a stored node. */
 export function constraintSubject(node: Node): ConstraintSubject {
   const description = node.description;
   return {

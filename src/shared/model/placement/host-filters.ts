@@ -76,7 +76,10 @@ function devicesText({ host }: Needing): string {
   return `one of the devices ${sources.slice(0, 4).join(', ')}${sources.length > 4 ? ', ...' : ''}`;
 }
 
-/** Comes before the constraints, since it explains the constraint that all these tasks have. */
+/**
+ * Rejects nodes that do not support host access. It runs before the constraints, because each such
+ * task also has a generated constraint, whose message would be less clear.
+ */
 export const HOST_SUPPORT_FILTER = {
   name: 'hostSupport',
   asks: 'node',

@@ -5,7 +5,7 @@ import { REFUSABLE, type Refusable, refusableIn } from './host-refusals.ts';
 import { parseStoredImage } from '../images/stored-images.ts';
 
 export type HostNeeds = {
-  /** A node that refuses one of these does not fit. */
+  /** The kinds of access that the task uses, and that a node can forbid with `--refuse`. */
   readonly refusable: readonly Refusable[];
   /** Absent for a task that only adds capabilities or security options, which every engine supports. */
   readonly access?: HostAccess;

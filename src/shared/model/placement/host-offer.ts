@@ -24,7 +24,10 @@ const UNKNOWN = '*';
 /** The description is stored in the raft log and sent to every client that lists nodes. */
 const LISTING_LENGTH_MAX = 16_384;
 
-/** Entries that change all the time or repeat for each CPU or console, and names that a listing cannot hold. */
+/**
+ * Devices that are left out of the listing: those that change constantly or repeat for each CPU or
+ * console, and names that its format cannot hold.
+ */
 const UNLISTED =
   /^(?:(?:pts|shm|mqueue|hugepages|fd|char|block|cpu|disk\/by-diskseq)(?:\/|$)|(?:tty\d+|vcs[au]?\d*|std(?:in|out|err)|core|log)$)|\s/;
 

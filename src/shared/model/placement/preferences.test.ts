@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { descriptorOf, preferenceOf, preferenceText } from './preferences.ts';
 
-test('what a user writes stands in a spec, and is shown as it was written', () => {
+test('a preference is stored in a spec, and shown as the user wrote it', () => {
   for (const text of ['spread=node.labels.zone', 'affinity=node.labels.disk==ssd', 'pack']) {
     const descriptor = descriptorOf(text);
     assert.ok(descriptor !== undefined && preferenceOf(descriptor) !== undefined);

@@ -2,8 +2,9 @@
  * What a service prefers among the nodes that can take its tasks: `spread=node.labels.zone`,
  * `affinity=node.labels.disk==ssd`, `pack`.
  *
- * SwarmKit's protocol knows only what to spread over, and takes every text; there the others stand as they are written. A
- * SwarmKit manager passes over what names no label.
+ * SwarmKit's protocol has only a descriptor to spread over, and accepts any text there. The other
+ * preferences are stored in that field as written. A SwarmKit manager ignores a descriptor that
+ * names no label.
  */
 import { type Constraint, parseConstraints } from './constraints.ts';
 
@@ -20,7 +21,7 @@ const AFFINITY = 'affinity=';
 const PACK = 'pack';
 const SPREAD = 'spread=';
 
-/** Reads what stands in a spec; undefined for what says nothing. */
+/** Parses a preference as a spec stores it; undefined if it has no effect. */
 export function preferenceOf(descriptor: string): Preference | undefined {
   if (descriptor === PACK) return { by: 'pack' };
   if (LABEL.test(descriptor)) return { by: 'label', label: descriptor };
@@ -30,11 +31,11 @@ export function preferenceOf(descriptor: string): Preference | undefined {
   return constraint && { by: 'affinity', constraint };
 }
 
-/** What stands in a spec, as a user writes it. */
+/** Converts a stored preference to the form that users write. */
 export const preferenceText = (descriptor: string): string =>
   descriptor === PACK || descriptor.startsWith(AFFINITY) ? descriptor : `${SPREAD}${descriptor}`;
 
-/** What a user wrote, as it stands in a spec; undefined when it is no preference. */
+/** Converts a preference from the form that users write to the stored one; undefined if invalid. */
 export function descriptorOf(text: string): string | undefined {
   // Any text may be spread over: a label may be missing, and a later version may know more.
   if (text.startsWith(SPREAD) && text !== SPREAD) return text.slice(SPREAD.length);

@@ -1,4 +1,4 @@
-/** What managers and clients both know about rebalancing. */
+/** The labels and limits of rebalancing that managers and clients share. */
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
 import { LABELS } from '../labels/table.ts';
 

@@ -1,7 +1,7 @@
 /**
- * Placement under random loads: services, tasks and nodes that come, change, fail and go, and threads
- * that die, from a printed seed. After every commit no node holds more than it has and no task has
- * moved; at the end whoever still waits fits nowhere.
+ * Tests placement under random load, from a printed seed: services, tasks and nodes are created,
+ * changed and removed, and the thread crashes. After every commit, no node is overfilled and no
+ * task has moved. At the end, a task is still pending only if it fits on no node.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -68,7 +68,7 @@ class Chaos {
     else await this.cluster.placement?.kill();
   }
 
-  /** Waits until nobody waits who need not. */
+  /** Waits until every task that fits on a node has been placed. */
   async settle(): Promise<void> {
     await this.cluster.until((view) => {
       const sums = reserved(view);
@@ -163,7 +163,7 @@ class Chaos {
 }
 
 for (const seed of [1n, 2n, 3n]) {
-  test(`[PL73] random loads and deaths from seed ${seed} lose, double and overfill nothing`, async () => {
+  test(`[PL73] under the random load and thread crashes of seed ${seed}, no task is lost or placed twice, and no node is overfilled`, async () => {
     const chaos = new Chaos(seed);
     await using cluster = chaos.cluster;
     await chaos.start();
@@ -176,7 +176,7 @@ for (const seed of [1n, 2n, 3n]) {
       cluster.store.view((view) => Array.from(view.tasks.all(), (row) => row.id)),
       (tx, id) => tx.tasks.remove(id),
     );
-    // A thread that was just killed has to be replaced before anything can be told.
+    // A thread that was just killed has to be replaced before its counters can be read.
     while ((cluster.placement?.stats().tasks ?? 0) > 0) await cluster.turn();
   });
 }

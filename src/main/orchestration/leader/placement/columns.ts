@@ -12,7 +12,7 @@ export class PlacementColumns {
   readonly inactive = new Int32List();
   readonly staying = new Int32List();
   readonly gone = new Int32List();
-  /** Tasks that the thread knows, or that this batch adds as held. */
+  /** Tasks that are being replaced. The thread already has them, or gets them in this batch. */
   readonly leaving = new Int32List();
   /** Tasks that are new to the thread. */
   readonly #held = [new Int32List(), new Int32List(), new Int32List(), new Int32List()] as const;
@@ -29,7 +29,7 @@ export class PlacementColumns {
     active.push(isActive ? 1 : 0);
   }
 
-  /** Adds the generic resources of a held task. */
+  /** Adds the generic resources of a task that already has a node. */
   claims(held: TaskClaims): void {
     this.#claims.push(held);
   }

@@ -1,4 +1,7 @@
-/** Reserves nodes for drafts. The thread places them like waiting tasks, and cannot tell the difference. */
+/**
+ * Reserves nodes for *drafts*: tasks that are not stored yet, and will be created with their node.
+ * The placement thread treats them like any pending task.
+ */
 import type { Node } from '../../../../shared/wire/gen/objects.ts';
 import type { Store } from '../../../cluster/store/transaction.ts';
 import type { View } from '../../../cluster/store/view.ts';
@@ -25,7 +28,10 @@ export class PlacementDrafts {
   readonly #parts: Parts;
   /** For each open reservation, the IDs of the nodes that have changed since it began. */
   readonly #changedNodes = new Set<Set<string>>();
-  /** The nodes that passed `#isAsKnown` at these editions of the table. */
+  /**
+   * A cache of the nodes that passed `#isAsKnown`, and the versions of the node table that it is
+   * valid for.
+   */
   #known = { head: {}, committed: {}, ids: new Set<string>() };
 
   constructor(parts: Parts) {
@@ -78,7 +84,7 @@ export class PlacementDrafts {
     };
   }
 
-  /** The nodes that need no further check, because no node has changed since they passed it. */
+  /** Returns the cached nodes that passed `#isAsKnown`. A change to any node empties the cache. */
   #knownNodes({ nodes: { edition: head } }: View): Set<string> {
     const committed = this.#parts.store.view((view) => view.nodes.edition);
     if (this.#known.head !== head || this.#known.committed !== committed)
@@ -86,7 +92,10 @@ export class PlacementDrafts {
     return this.#known.ids;
   }
 
-  /** Whether the node is available on the head, and has no uncommitted change that the thread would have to know. */
+  /**
+   * Whether the node is available when uncommitted writes are counted (`head`), and none of those
+   * writes changes what the placement thread was told about it.
+   */
   #isAsKnown(head: View, nodeId: string): boolean {
     const { store, mirror, verdicts } = this.#parts;
     const number = mirror.nodes.numberOf(nodeId);

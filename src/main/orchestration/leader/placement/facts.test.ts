@@ -1,4 +1,4 @@
-/** What placement is told of stored nodes and tasks. */
+/** Tests how stored nodes and tasks become the inputs of placement. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { HOST_FILTERS } from '../../../../shared/model/placement/host-filters.ts';
@@ -39,7 +39,7 @@ test('a node takes new tasks only while READY and ACTIVE', () => {
   }
 });
 
-test('a bare node offers nothing and says nothing of plugins or platform', () => {
+test('a node without a description has no resources, plugins or platform', () => {
   const facts = nodeFacts(Node.create({ id: 'n' }));
   assert.deepEqual(
     { ...facts, subject: facts.subject.id },
@@ -55,7 +55,7 @@ test('a bare node offers nothing and says nothing of plugins or platform', () =>
   );
 });
 
-test('a described node is told with its resources, platform and plugins', () => {
+test("a node's description gives its resources, platform and plugins", () => {
   const generic = [named('gpu', 'a'), discrete('ssd', 2), named('gpu', 'b')];
   const facts = nodeFacts(
     Node.create({
@@ -77,13 +77,13 @@ test('a described node is told with its resources, platform and plugins', () => 
   assert.deepEqual(facts.plugins, [{ type: 'Log', name: 'gelf' }]);
 });
 
-test('claims go to the wire and back', () => {
+test("claimed generic resources convert to the task's format and back", () => {
   const resources = [named('gpu', 'a'), named('gpu', 'b'), discrete('ssd', 2)];
   assert.deepEqual(genericResources(claimsOf(resources)), resources);
   assert.deepEqual(genericResources([]), []);
 });
 
-test('a bare task asks for nothing', () => {
+test('a task with an empty spec requires nothing', () => {
   assert.deepEqual(profileOf(Task.create({ id: 't' })), {
     constraints: [],
     platforms: [],
@@ -98,7 +98,7 @@ test('a bare task asks for nothing', () => {
   });
 });
 
-test('a task asks for what its spec, endpoint, networks and service label say', () => {
+test("a task's requirements come from its spec, endpoint, networks and service label", () => {
   const task = Task.create({
     id: 't',
     serviceAnnotations: { labels: { 'com.skein.runtime': 'process' } },
@@ -154,7 +154,7 @@ test('a task asks for what its spec, endpoint, networks and service label say', 
   });
 });
 
-test('the log drivers that need no plugin ask for none', () => {
+test('a log driver that is no plugin adds no requirement', () => {
   for (const name of ['', 'none']) {
     assert.deepEqual(profileOf(Task.create({ spec: { logDriver: { name } } })).plugins, []);
   }

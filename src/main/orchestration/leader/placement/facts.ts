@@ -39,7 +39,9 @@ export function nodeFacts(node: Node): NodeFacts {
   };
 }
 
-/** One offer for each kind; a kind with names is offered by name. */
+/**
+ * Groups a node's generic resources by kind. Named resources are listed, and others are counted.
+ */
 function offers(resources: readonly GenericResource[]): GenericOffer[] {
   return claimsOf(resources);
 }

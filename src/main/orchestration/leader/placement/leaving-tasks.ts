@@ -41,7 +41,7 @@ export class LeavingTasks {
     return this.#tasks.size > 0 && this.#tasks.has(row.id);
   }
 
-  /** A draft counts like the task that it will be. */
+  /** Counts tasks that are about to be created (drafts) as if they were stored. */
   addDrafts(model: TaskModel, drafts: readonly Draft[]): void {
     if (!this.#mayReplace(model.toTask())) return;
     const { serviceId } = model;
@@ -78,7 +78,10 @@ export class LeavingTasks {
     else this.#updating.delete(id);
   }
 
-  /** Spares most new tasks the look-up of their slot: outside an update, a replacement is created as READY. */
+  /**
+   * A quick test that spares most new tasks the look-up of their slot. Outside an update, only a
+   * task with the desired state READY can be a replacement.
+   */
   #mayReplace(task: Pick<TaskRow, 'serviceId' | 'desiredState'>): boolean {
     if (task.desiredState === TaskState.READY) return true;
     return this.#updating.size > 0 && this.#updating.has(task.serviceId);
@@ -108,7 +111,11 @@ export class LeavingTasks {
   }
 }
 
-/** The newest task of the service's version, or else of any. An old task that was restarted is newer than its successor. */
+/**
+ * The task that will remain in a slot: the newest one with the service's current version, or else
+ * the newest of all. Age alone is not enough, because an old version's task may have been restarted
+ * after its replacement was created.
+ */
 function stayingOf(view: View, serviceId: string, live: readonly TaskRow[]): TaskRow | undefined {
   const version = view.services.get(serviceId)?.specVersion?.index;
   const rows = newestFirst(live);

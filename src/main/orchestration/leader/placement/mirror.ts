@@ -27,7 +27,10 @@ const DECIDED = 1;
 /** The decision is proposed but not committed. */
 const PROPOSED = 2;
 const DIRTY = 4;
-/** The task's pin or network rules changed, so it must be removed and resent with a new shape. */
+/**
+ * The nodes that the task's volumes or networks allow have changed, so it must be removed from the
+ * thread and sent again.
+ */
 const STALE = 8;
 
 const NOWHERE = -1;
@@ -176,7 +179,7 @@ export class PlacementMirror {
     this.#setWant(number, AS.none, '');
   }
 
-  /** Called when a waiting task's pin or network rules have changed. */
+  /** Called when the nodes that a waiting task's volumes or networks allow have changed. */
   repin(row: TaskRow): void {
     const known = this.#tasks.numberOf(row);
     if (known === NOBODY) return;
@@ -184,7 +187,9 @@ export class PlacementMirror {
     this.#markDirty(known);
   }
 
-  /** Whether a decision was made with a pin that has changed since. */
+  /**
+   * Whether the nodes that the task's volumes or networks allow have changed since the decision.
+   */
   isStale({ number }: Proposal): boolean {
     return (this.#flag(number) & STALE) !== 0;
   }

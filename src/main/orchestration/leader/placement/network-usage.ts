@@ -29,8 +29,9 @@ type Usage = {
   readonly active: Map<string, number>;
   readonly ending: Map<string, number>;
   /**
-   * It has had active tasks on both kinds of node. That is remembered, so that a service that is constrained
-   * to one kind is not locked out while its only task is replaced.
+   * The network has had active tasks on both Docker Engines and Skein nodes. That is remembered, so
+   * that a service that is constrained to one of the two is not locked out while its only task is
+   * replaced.
    */
   isSplit: boolean;
   limits: readonly NetworkLimit[] | undefined;

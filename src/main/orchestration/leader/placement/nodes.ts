@@ -69,7 +69,7 @@ export class PlacementNodes {
     }
   }
 
-  /** Sends up to `limit` changed nodes. `turn` is the turn that follows. */
+  /** Sends up to `limit` changed nodes. `turn` is the number of the next scheduling pass. */
   sync(view: View, turn: number, limit: number, send: (message: ToPlacement) => void): void {
     let left = limit;
     for (const node of this.#changed) {

@@ -14,7 +14,7 @@ function placed(from: number, length: number): FromPlacement {
   return { t: 'placed', tasks, nodes: tasks.map((task) => task % 7), claims };
 }
 
-/** A line for each thing that is said. */
+/** Formats a message with one line for each result. */
 function printed(message: FromPlacement): string[] {
   if (message.t === 'turned') return [`turn ${message.turn}`];
   if (message.t === 'waiting') {
@@ -29,7 +29,7 @@ function printed(message: FromPlacement): string[] {
   );
 }
 
-test('pieces say the same in the same order, each of few tasks', () => {
+test('a large result is split into small pieces with the same content and order', () => {
   const explanations = [
     { tasks: numbers(5000, 2 * PIECE_TASKS), text: 'no room' },
     { tasks: numbers(9000, 1), text: 'no node' },
@@ -48,7 +48,7 @@ test('pieces say the same in the same order, each of few tasks', () => {
   }
 });
 
-test('what is little stays together', () => {
+test('small results are not split', () => {
   const messages: FromPlacement[] = [placed(0, 3), { t: 'turned', turn: 1 }, placed(3, 5)];
   assert.deepEqual([...inPieces(messages)], [messages]);
 });

@@ -1,4 +1,7 @@
-/** Splits the thread's results, up to tens of thousands of tasks, so that turns stay short. */
+/**
+ * Splits the placement thread's results, which can have tens of thousands of tasks, so that no
+ * event-loop iteration of the main thread gets long.
+ */
 import type { FromPlacement } from '../../../../shared/lanes/placement.ts';
 
 /** Maximum tasks per piece. */

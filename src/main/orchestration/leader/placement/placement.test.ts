@@ -1,4 +1,4 @@
-/** Placement from the store to the thread and back, with the real thread. */
+/** Tests the placement controller with a real store and the real thread. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Node } from '../../../../shared/wire/gen/objects.ts';
@@ -22,7 +22,7 @@ const gpu = (value: string): GenericResource => ({
   resource: { case: 'namedResourceSpec', value: { kind: 'gpu', value } },
 });
 
-test('[PL85] waiting tasks are assigned evenly, and say so', async () => {
+test('[PL85] waiting tasks are assigned evenly, and get a status message', async () => {
   await using cluster = new PlacementCluster();
   await cluster.lead();
   for (const id of ['a', 'b', 'c']) await cluster.node(id);
@@ -38,7 +38,7 @@ test('[PL85] waiting tasks are assigned evenly, and say so', async () => {
   assert.deepEqual(cluster.errors, []);
 });
 
-test('[PL70] tasks without a service are placed each by what it asks for', async () => {
+test('[PL70] each task without a service is placed by its own requirements', async () => {
   await using cluster = new PlacementCluster();
   await cluster.node('small', {}, { nanoCpus: 1e9 });
   await cluster.node('large');
@@ -81,7 +81,7 @@ test('[PL85] a task with a given node is confirmed when the node can take it', a
   });
 });
 
-test('[PL70] what the head no longer allows is not written, and decided again', async () => {
+test('[PL70] a decision for a node with an uncommitted drain is discarded, and made again', async () => {
   await using cluster = new PlacementCluster({ manual: true });
   const commit = async (done: Promise<unknown>): Promise<void> => {
     await new Promise((resolve) => setImmediate(resolve));
@@ -128,7 +128,7 @@ test('[PL70] tasks of a service that is gone get no node', async () => {
   assert.equal(cluster.nodeOf(orphan), '');
 });
 
-test('[PL71] tasks that never got a node and are not wanted end at once', async () => {
+test('[PL71] tasks that never got a node end at once when they are no longer meant to run', async () => {
   await using cluster = new PlacementCluster();
   await cluster.node('a', {}, { nanoCpus: 1 });
   const service = await cluster.service(reserving(2));
@@ -165,7 +165,7 @@ test('[PL71] a waiting task of an older version that is still wanted is placed',
   await cluster.assigned(ids);
 });
 
-test('[PL72] a reason is written once, and goes when the task finds a node', async () => {
+test('[PL72] the reason why a task is pending is written once, and cleared when it gets a node', async () => {
   await using cluster = new PlacementCluster();
   await cluster.node('a', {}, { nanoCpus: 1e9 });
   await cluster.lead();
@@ -207,7 +207,7 @@ test('[PL72] generic resources are written with the decision', async () => {
   assert.deepEqual(assigned(second), [gpu('z')], 'a new thread knows the claims of the old');
 });
 
-test('[PL70] a device that the head no longer has is given to no task', async () => {
+test('[PL70] a device that an uncommitted write removes is given to no task', async () => {
   await using cluster = new PlacementCluster({ manual: true });
   const commit = async <T>(done: Promise<T>): Promise<T> => {
     await turn();
@@ -232,7 +232,7 @@ test('[PL70] a device that the head no longer has is given to no task', async ()
   assert.deepEqual(nodes().toSorted(), ['', 'b']);
 });
 
-test('[PL73] a thread that dies under load loses nothing and doubles nothing', async () => {
+test('[PL73] no task is lost or placed twice when the thread crashes under load', async () => {
   await using cluster = new PlacementCluster();
   const names = Array.from({ length: 10 }, (_, n) => `n${n}`);
   for (const name of names) await cluster.node(name, {}, { nanoCpus: 300e9 });
@@ -262,7 +262,7 @@ test('[PL73] a thread that dies under load loses nothing and doubles nothing', a
   stop();
 });
 
-test('[PL74] a new leader knows what runs, and frees what ends', async () => {
+test('[PL74] a new leader counts the reservations of running tasks, and frees them when those end', async () => {
   await using cluster = new PlacementCluster();
   await cluster.node('a', {}, { nanoCpus: 2e9 });
   const service = await cluster.service(reserving(1e9));
@@ -280,7 +280,7 @@ test('[PL74] a new leader knows what runs, and frees what ends', async () => {
   await cluster.assigned([waiting, next]);
 });
 
-test('[PL74] nothing is remembered of what is gone', async () => {
+test('[PL74] placement keeps no state for removed tasks', async () => {
   await using cluster = new PlacementCluster();
   await cluster.lead();
   await cluster.node('a');
@@ -296,7 +296,7 @@ test('[PL74] nothing is remembered of what is gone', async () => {
   assert.equal(cluster.placement?.stats().tasks, 1);
 });
 
-test('[PL75] after a stop nothing is decided', async () => {
+test('[PL75] a controller that was stopped places no task', async () => {
   await using cluster = new PlacementCluster();
   await cluster.node('a');
   await cluster.lead();
@@ -312,7 +312,7 @@ test('[PL75] after a stop nothing is decided', async () => {
   assert.deepEqual(cluster.errors, []);
 });
 
-test('[PL70] tasks of one version that got different ports are placed each by its own', async () => {
+test('[PL70] tasks of one version with different host ports are each placed by their own ports', async () => {
   await using cluster = new PlacementCluster();
   await cluster.lead();
   await cluster.node('a');
@@ -350,7 +350,7 @@ for (const [state, message, err, next] of [
   });
 }
 
-test('[PL83] a successor is placed as if its predecessor had stopped, which counts again if it fails', async () => {
+test('[PL83] a replacement is placed as if the old task had stopped, and the old task counts again if the replacement fails', async () => {
   await using cluster = new PlacementCluster();
   await cluster.lead();
   for (const id of ['a', 'b']) await cluster.node(id);
@@ -369,7 +369,7 @@ test('[PL83] a successor is placed as if its predecessor had stopped, which coun
   assert.deepEqual(cluster.errors, []);
 });
 
-test('[PL83] a successor counts in the spread, although its predecessor was restarted after it', async () => {
+test('[PL83] a replacement counts in the spread even if the old task was restarted later', async () => {
   await using cluster = new PlacementCluster();
   await cluster.lead();
   for (const id of ['a', 'b']) await cluster.node(id);

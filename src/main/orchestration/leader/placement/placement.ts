@@ -151,7 +151,9 @@ export class Placement implements Controller {
     await this.#threads.kill(0);
   }
 
-  /** Counters of the thread's lane, and the number of mirrored tasks. */
+  /**
+   * The message counters of the placement thread, and the number of tasks that it has been sent.
+   */
   stats(): ThreadStats & { tasks: number } {
     const [thread] = this.#threads.stats();
     if (thread === undefined) throw new Error('placement must have exactly one thread');
@@ -326,7 +328,7 @@ export class Placement implements Controller {
     });
   }
 
-  /** Validates a decision against the head. */
+  /** Validates a decision against the store, including its uncommitted writes. */
   #check(tx: Transaction, decision: Proposal): 'chosen' | 'confirmed' | 'over' | 'later' {
     const { taskId, place, node, nodeId, claims } = decision;
     const row = tx.tasks.get(taskId, place);
@@ -359,7 +361,10 @@ export class Placement implements Controller {
     return true;
   }
 
-  /** The volume record or the decision that rules this one out has been committed since the thread decided, or is about to be. */
+  /**
+   * Requeues a task whose data turned out to be on another node. The write that says so was
+   * committed after the thread's decision, or is about to be.
+   */
   #elsewhere(decision: Proposal): void {
     if (this.#mirror.isStale(decision)) this.#mirror.refused(decision, false);
     else this.#refused.push(decision);
@@ -403,7 +408,7 @@ export class Placement implements Controller {
   }
 }
 
-/** Adds the task's volume pin, if any, to placement's reason. */
+/** Adds to the reason why a task is pending that its volumes tie it to a node, if they do. */
 function withPin(reason: string, pin: Pin | undefined): string {
   if (pin?.homes === undefined) return reason;
   return pin.problem === '' ? `${pin.lead}: ${reason}` : pin.problem;

@@ -46,7 +46,10 @@ export class PlacementShapes {
   readonly #byNumber: (KnownShape | undefined)[] = [];
   readonly #services = new Map<string, Shared>();
   readonly #profiles = new Map<string, KnownProfile>();
-  /** Cached profiles of tasks whose profile depends only on their shared fields. */
+  /**
+   * Cached placement requirements (*profiles*), keyed by the fields that all tasks of a spec
+   * version share. Tasks with networks or ports of their own are not cached.
+   */
   readonly #profileOfShared = new WeakCache<TaskShared, KnownProfile>();
   #last = { serviceId: '', version: -1, ports: '', key: '' };
   #count = 0;
@@ -153,7 +156,7 @@ export class PlacementShapes {
     this.#forgetUnsent();
   }
 
-  /** Removes unused shapes. Call it after sending the tasks; `turn` is the turn that follows. */
+  /** Removes unused shapes. Call it after sending the tasks. `turn` is the next scheduling pass. */
   retire(view: View, turn: number, send: Send): void {
     const gone: number[] = [];
     for (const shape of this.#idle) {
@@ -292,7 +295,10 @@ function limited(profile: Profile, rules: NetworkRules): Profile {
   };
 }
 
-/** A preference for the node with a loose volume outranks the service's own preferences. */
+/**
+ * Adds what the task's volumes require to its profile. A node that has data which the task could
+ * leave behind is preferred, before the service's own preferences.
+ */
 function pinned(profile: Profile, pin: Pin): Profile {
   const { homes, preferred, outlastsDrain, ignoresReplicaLimit } = pin;
   const replicasMax = ignoresReplicaLimit ? 0 : profile.replicasMax;

@@ -14,7 +14,10 @@ const WORKER = [
   { type: 'Mesh', name: '7947' },
 ];
 
-/** By the first letter of the name: an Engine, a Worker with WireGuard, or a Plain worker. */
+/**
+ * Makes a node whose kind is its name's first letter: `e` for a Docker Engine, `w` for a worker
+ * with WireGuard, `p` for one without.
+ */
 function nodeOf(hostname: string, letter = hostname[0]) {
   const plugins = letter === 'e' ? [] : [...WORKER, ...(letter === 'w' ? [KEY] : [])];
   const status = { state: NodeStatusState.READY, addr: '192.0.2.1' };
@@ -73,7 +76,7 @@ const runningOn = (nodeId: string): Options => ({
   init: { nodeId, status: { state: TaskState.RUNNING } },
 });
 
-test('[PL77] tasks that are placed together end up on one kind of node', async () => {
+test('[PL77] tasks that are placed together end up either all on Docker Engines or all on Skein nodes', async () => {
   await using cluster = await clusterOf('e1', 'w1', 'e2', 'p2');
   const ids = [
     ...(await deploy(cluster, 'back', { count: 5 })),
@@ -88,7 +91,7 @@ test('[PL77] tasks that are placed together end up on one kind of node', async (
   assert.deepEqual(cluster.errors, []);
 });
 
-test('[PL77] the other kind is refused with a reason until the last task has stopped', async () => {
+test("[PL77] a network's tasks cannot change between Docker Engines and Skein nodes until its last task has stopped", async () => {
   await using cluster = await clusterOf('e1', 'w1');
   await cluster.lead();
   const first = await placed(cluster, 'back', { at: 'e1' });
@@ -105,7 +108,7 @@ test('[PL77] the other kind is refused with a reason until the last task has sto
   await description(cluster, await deploy(cluster, 'back', { at: 'e1' }), 'is on Skein workers');
 });
 
-test('[PL77] tasks that were given up with their node do not keep the network there', async () => {
+test('[PL77] the tasks of a lost node do not tie their network to that kind of node', async () => {
   await using cluster = await clusterOf('e1', 'w1');
   await cluster.lead();
   const lost = await placed(cluster, 'back', { at: 'e1' });
@@ -117,7 +120,7 @@ test('[PL77] tasks that were given up with their node do not keep the network th
   assert.deepEqual(cluster.spread(await placed(cluster, 'back')), { w1: 1 });
 });
 
-test('[PL78] a network that is split already is exempt, also while one side has no task', async () => {
+test('[PL78] a network that already spans Docker Engines and Skein nodes may use both, even while one kind has no task', async () => {
   await using cluster = await clusterOf('e1', 'w1');
   const db = await deploy(cluster, 'back', runningOn('e1'));
   await deploy(cluster, 'back', runningOn('w1'));
@@ -127,7 +130,7 @@ test('[PL78] a network that is split already is exempt, also while one side has 
   assert.deepEqual(cluster.spread(await placed(cluster, 'back', { at: 'e1' })), { e1: 1 });
 });
 
-test('[PL78] a service with com.skein.runtime may use either kind, but never skips encryption', async () => {
+test('[PL78] a service with com.skein.runtime may use Docker Engines and Skein nodes, but never skips encryption', async () => {
   await using cluster = await clusterOf('e1', 'w1', 'p1');
   await cluster.lead();
   const labels = { 'com.skein.runtime': 'docker' };
@@ -142,7 +145,7 @@ test('[PL78] a service with com.skein.runtime may use either kind, but never ski
   );
 });
 
-test('[PL79] an encrypted network avoids a worker without WireGuard, until that has it', async () => {
+test('[PL79] tasks on an encrypted network avoid a worker for as long as it lacks WireGuard', async () => {
   await using cluster = await clusterOf('p1', 'w1', 'w2');
   await cluster.lead();
   assert.deepEqual(cluster.spread(await placed(cluster, 'secret', { count: 6 })), { w1: 3, w2: 3 });

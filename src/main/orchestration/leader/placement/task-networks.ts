@@ -28,13 +28,13 @@ export type NetworkRules = {
 
 export const NO_RULES: NetworkRules = { key: '', limits: [], avoided: [] };
 
-/** Each avoided node costs a level of preferences. */
+/** The most nodes that a task can avoid. Each one adds a level to its placement preferences. */
 const AVOIDED_MAX = 16;
 
 export type Needs = {
   readonly key: string;
   readonly networks: readonly UsedNetwork[];
-  /** The service has chosen its runtime, and may use either kind of node. */
+  /** The service has chosen its runtime, so both Docker Engines and Skein nodes may run it. */
   readonly isExempt: boolean;
 };
 

@@ -1,4 +1,4 @@
-/** A verdict holds until a node is written, and no longer. */
+/** Tests that a node's cached availability is dropped when any node is written. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Node } from '../../../../shared/wire/gen/objects.ts';
@@ -9,7 +9,7 @@ import { PlacementVerdicts } from './verdicts.ts';
 
 const ready = (id: string): Node => Node.create({ id, status: { state: NodeStatusState.READY } });
 
-test('a node takes tasks as long as the head says so', async () => {
+test("a node's availability follows uncommitted writes", async () => {
   const { store, log } = manual();
   const verdicts = new PlacementVerdicts();
   const isAvailable = (number: number, id: string): boolean =>
@@ -21,7 +21,7 @@ test('a node takes tasks as long as the head says so', async () => {
   log.commitAll();
   assert.equal(isAvailable(0, 'a'), true);
 
-  // Drained on the head, then not after all.
+  // An uncommitted write drains the node, and then fails.
   const drained = store.update((tx) => {
     const node = tx.nodes.get('a')!;
     const spec = { ...node.spec, availability: NodeSpecAvailability.DRAIN };
@@ -34,7 +34,7 @@ test('a node takes tasks as long as the head says so', async () => {
   assert.equal(isAvailable(0, 'a'), true);
 });
 
-test('a number may mean another node once the first one is gone', async () => {
+test("a removed node's number can be reused for another node", async () => {
   const { store } = manual();
   const verdicts = new PlacementVerdicts();
   void store.update((tx) => tx.nodes.create(ready('a')));

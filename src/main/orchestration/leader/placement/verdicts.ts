@@ -1,6 +1,6 @@
 /**
- * Caches which nodes are available in the head. With many nodes each lookup is a CPU cache miss, so
- * results are reused until any node is written.
+ * Caches which nodes are available, counting uncommitted writes too. With many nodes each lookup is
+ * a CPU cache miss, so results are reused until any node is written.
  */
 import { grownInt32 } from '../../../../shared/kit/columns.ts';
 import type { View } from '../../../cluster/store/view.ts';

@@ -1,4 +1,4 @@
-/** A small cluster in a real store, placed by the real thread: for tests of the main side. */
+/** A small cluster with a real store and the real placement thread, for tests of the controller. */
 import assert from 'node:assert/strict';
 import type { Env } from '../../../../../shared/kit/env.ts';
 import { Random } from '../../../../../shared/kit/random.ts';
@@ -81,7 +81,7 @@ export class PlacementCluster implements AsyncDisposable {
     });
   }
 
-  /** Creates a service and gives its id; or, with `id`, a new version of it. */
+  /** Creates a service, or with `id` a new version of it. Returns its ID. */
   async service(spec: Init<ServiceSpec>, id = `s${this.#ids++}`): Promise<string> {
     const specVersion = { index: ++this.#versions };
     await this.store.update((tx) => {
@@ -94,7 +94,7 @@ export class PlacementCluster implements AsyncDisposable {
     return id;
   }
 
-  /** Tasks of a service's current version, PENDING, on no node or the given one; their ids. */
+  /** Creates pending tasks of a service's current version, and returns their IDs. */
   async tasks(serviceId: string, count: number, init: Init<Task> = {}): Promise<string[]> {
     const service = this.store.view((view) => view.services.get(serviceId));
     assert.ok(service !== undefined);
@@ -134,19 +134,19 @@ export class PlacementCluster implements AsyncDisposable {
     return this.row(id, (row) => row.nodeId);
   }
 
-  /** Tasks with an id of the given, by node; '' for those on none. */
+  /** Counts the given tasks by node. Tasks without a node are counted under ''. */
   spread(ids: readonly string[]): Record<string, number> {
     const counts: Record<string, number> = {};
     for (const id of ids) counts[this.nodeOf(id)] = (counts[this.nodeOf(id)] ?? 0) + 1;
     return counts;
   }
 
-  /** Lets what was put off to the end of this turn, and of the next, happen. */
+  /** Waits for two event-loop iterations, so that deferred work runs. */
   async turn(): Promise<void> {
     for (let turns = 0; turns < 2; turns++) await new Promise((resolve) => setImmediate(resolve));
   }
 
-  /** Waits until the committed state is as wished; it is looked at after each commit. */
+  /** Waits until the committed state satisfies `isSo`, which is tested after each commit. */
   async until(isSo: (view: View) => boolean): Promise<void> {
     if (this.store.view(isSo)) return;
     const so = Promise.withResolvers<void>();
