@@ -78,6 +78,7 @@ describe('a split volume', () => {
       needsEngine: false,
       readFile: undefined,
       writeFile: undefined,
+      deleteFile: undefined,
     });
     assert.match((await lines('volume:ls')).slice(1).join('\n'), /^up +m1 .* ready$/);
   });

@@ -64,7 +64,8 @@ function specOf(name: string, stack: string, mounted: Mounted): ServiceSpec {
 }
 
 async function openLab(t: TestContext) {
-  const engine = { plugins: [DOCKER, { type: FACTS.mounts, name: 'previews' }] };
+  const abilities = ['previews', 'file-copies'].map((name) => ({ type: FACTS.mounts, name }));
+  const engine = { plugins: [DOCKER, ...abilities] };
   const socket = await openControlSocket({
     nodes: [Node.create({ id: M1.nodeId, status: ready, description: { hostname: 'm1', engine } })],
   });
@@ -75,7 +76,9 @@ async function openLab(t: TestContext) {
   const faults = new Map<string, string>();
   const stopping = new AbortController();
   const obeying = (async () => {
-    for await (const { id, name, archive } of leader.WatchOrders({}, { signal: stopping.signal })) {
+    for await (const order of leader.WatchOrders({}, { signal: stopping.signal })) {
+      const { id, archive } = order;
+      const name = order.deleteFile?.path ?? order.name;
       const error = faults.get(name) ?? '';
       if (error === '') disk.delete(name);
       const changes = {
@@ -112,6 +115,15 @@ async function openLab(t: TestContext) {
       if ((record?.home ?? M1) !== M1) return;
       disk.set(name, { name, stack, isLocal, recordId: record ? name : '' });
       await leader.Report({ volumes: [...disk.values()] });
+    },
+    /** A single file that a removed service has written to. */
+    async writtenFile(stack: string) {
+      const path = `/files/${stack}`;
+      const changedFiles = [{ nodeId: M1.nodeId, path, key: `${stack}:./db.json` }];
+      const record = ServiceMountsRecord.create({ serviceId: stack, changedFiles });
+      await store.update((tx) => serviceMountsRecords.create(tx, stack, record));
+      disk.set(path, {});
+      return path;
     },
     /** Stores the service as version 0.6 has done. */
     service: (name: string, stack: string, mounted: Mounted) =>
@@ -412,6 +424,23 @@ test("[PRV6] a preview's written directories and pushed images go too, and its r
   await lab.store.update((tx) => tx.nodes.remove(W1.nodeId));
   await lab.rm('--volumes', '--yes', stack);
   assert.deepEqual([lab.onDisk(), lab.stored()], [[], ['shop_later']]);
+});
+
+test("[PRV6] a preview's written files are deleted, and it stays until they are", async (t) => {
+  const lab = await openLab(t);
+  await lab.claim('shop-pr-1');
+  const [own, other] = [await lab.writtenFile('shop-pr-1'), await lab.writtenFile('shop-pr-10')];
+  lab.faults.set(own, 'the disk is read-only');
+  await assert.rejects(
+    lab.rm('--volumes', '--yes', 'shop-pr-1'),
+    /on node m1: the disk is read-only/,
+  );
+  assert.ok(lab.isPreview('shop-pr-1'));
+  lab.faults.clear();
+  await lab.rm('--volumes', '--yes', 'shop-pr-1');
+  assert.deepEqual([lab.onDisk(), lab.stored()], [[other], ['shop-pr-10']]);
+  // That file is an ordinary stack's, so no preview may take its name.
+  await assert.rejects(lab.claim('shop-pr-10'), /an ordinary stack with written files/);
 });
 
 test('[PRV6] --yes also deletes the volumes of the deploy that a removal has waited for', async (t) => {

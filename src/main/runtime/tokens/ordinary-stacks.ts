@@ -9,6 +9,7 @@ import { isPreview } from '../../workloads/previews/stored.ts';
 import { liveLock } from '../../workloads/releases/locks.ts';
 import { RELEASE } from '../../workloads/releases/stored.ts';
 import { VARIABLES } from '../../workloads/variables/stored.ts';
+import { formerFilesOf } from '../../workloads/volumes/node-data/former-files.ts';
 import { volumePolicies, volumeRecords } from '../../workloads/volumes/stored.ts';
 import { allTokens } from './stored.ts';
 
@@ -37,6 +38,7 @@ export function ordinaryParts(view: View, name: string, nowMs: number): readonly
     stacks.some((stack) => stack !== undefined && imageComponent(stack) === name) ? part : [],
   );
   if (volumePolicies.find(view, stackPolicyName(name)).length > 0) parts.push('backup settings');
+  if (formerFilesOf(view, name).length > 0) parts.push('written files');
   const action = liveLock(view, name, nowMs)?.holder.action ?? 'removal';
   return action === 'removal' ? parts : [...parts, `a running ${action}`];
 }

@@ -30,10 +30,13 @@ export type VolumeInventory = {
   readonly paths?: PathSurvey;
   /** Asks a node what an archive would change. Resolves with the cause if it cannot say. */
   readonly preview?: (nodeId: string, archive: PlannedArchive) => Promise<SentChanges | string>;
-  /** Has a node read or write a part of a changed file. Resolves with the cause if it fails, and undefined if the file is gone. */
+  /** Has a node delete a changed file, or read or write a part of it. Resolves with the cause if it fails, and undefined if the file is gone. */
   readonly askForFile?: (
     nodeId: string,
-    order: { readonly readFile: FilePart } | { readonly writeFile: FilePart },
+    order:
+      | { readonly readFile: FilePart }
+      | { readonly writeFile: FilePart }
+      | { readonly deleteFile: FilePart },
   ) => Promise<FilePart | string | undefined>;
 };
 

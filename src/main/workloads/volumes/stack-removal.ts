@@ -1,5 +1,6 @@
 /** The leader's part of `stack rm --volumes`. A record stays until its data is gone, so the call can be repeated (VAPI74). */
 import { nodeNames } from '../../../shared/client/diagnosis/diagnosis.ts';
+import { hasMountAbility } from '../../../shared/model/data/mount-labels.ts';
 import { ANONYMOUS } from '../../../shared/model/data/node-data.ts';
 import { operationTitle } from '../../../shared/model/data/volume-moves.ts';
 import { isEngineNode, reportsVolumes } from '../../../shared/model/nodes/engines.ts';
@@ -11,6 +12,7 @@ import { ofStack, stackOf } from '../../../shared/stack/labels.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../shared/wire/gen/types.ts';
 import {
+  FilePart,
   type RemoveStackDataRequest,
   RemoveStackDataResponse,
 } from '../../../shared/wire/gen/volumes.ts';
@@ -23,7 +25,8 @@ import { isPreview } from '../previews/stored.ts';
 import { backupStates } from './backup-state.ts';
 import { dropDeclarationsOf } from './declarations.ts';
 import { deleteOn, type DeletionContext, removeRecord } from './deletion.ts';
-import { forgetFormerFilesOf } from './node-data/former-files.ts';
+import { copyText } from './node-data/file-copies.ts';
+import { forgetFormerFilesOf, formerFilesOf } from './node-data/former-files.ts';
 import { bindRecords } from './node-data/stored.ts';
 import { isBusy } from './operations.ts';
 import { volumeNamesOf } from './stack-data.ts';
@@ -87,7 +90,7 @@ class StackRemoval {
       else this.#noteUnconfirmed(name);
     }
     this.#noteUnreported(unreported);
-    if (!this.#isPreview) await this.#removeImages();
+    await (this.#isPreview ? this.#removeFiles() : this.#removeImages());
     await this.#removeRecords();
     await this.#awaitCopies();
     if (this.#isPreview && this.#left.length === 0) await this.#removePreview();
@@ -184,6 +187,27 @@ class StackRemoval {
     });
   }
 
+  /** The next preview of this name must not start with them. */
+  async #removeFiles(): Promise<void> {
+    const { store, nodes } = this.#context;
+    const before = this.#left.length;
+    for (const copy of store.head((view) => formerFilesOf(view, this.#stack))) {
+      const node = store.view((view) => view.nodes.get(copy.nodeId));
+      if (node === undefined) continue;
+      const file = `written file ${store.view((view) => copyText(view, copy))}`;
+      // A node of version 0.7 would take the order for one to delete a volume.
+      if (!hasMountAbility(node, 'file-copies')) {
+        this.#notes.push(`${file} stays: the node cannot delete it`);
+        continue;
+      }
+      const deleteFile = FilePart.create({ path: copy.path });
+      const cause = await nodes.askForFile(node.id, { deleteFile });
+      if (typeof cause === 'string') this.#left.push(`${file}: ${cause}`);
+    }
+    if (this.#left.length === before)
+      await store.update((tx) => forgetFormerFilesOf(tx, this.#stack));
+  }
+
   async #removeImages(): Promise<void> {
     const { store } = this.#context;
     const unused = store.view((view) => unusedImagesOf(view, this.#stack));
@@ -207,7 +231,7 @@ class StackRemoval {
         if (value.stack === stack && tx.services.byName(value.service) === undefined)
           bindRecords.remove(tx, id);
       dropUnusedStackPolicy(tx, stack);
-      return forgetFormerFilesOf(tx, stack);
+      return this.#isPreview ? [] : forgetFormerFilesOf(tx, stack);
     });
     this.#notes.push(
       ...files.map((file) => `a bind-mounted file that a container has written to stays: ${file}`),

@@ -87,7 +87,7 @@ export function keptVersionsOf(spec: TaskSpec): readonly KeptVersion[] {
  * - `options`: it applies the labels `tmpfs` and `relabel`.
  * - `paths`: it sees its engine's file system, so it can examine paths.
  * - `files`: it also runs as root, so it applies the label `file` in full.
- * - `file-copies`: it can give a changed file to the leader, and take one.
+ * - `file-copies`: it can give a changed file to the leader, take one, and delete one.
  * - `previews`: it can say what a sent archive would change in a volume.
  * - `selinux`: its host enforces SELinux on containers.
  */

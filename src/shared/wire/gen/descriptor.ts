@@ -4709,6 +4709,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['needs_engine', 'needsEngine', 131, 'bool', 'optional'],
     ['read_file', 'readFile', 140, 'skein.v1.FilePart', 'optional'],
     ['write_file', 'writeFile', 141, 'skein.v1.FilePart', 'optional'],
+    ['delete_file', 'deleteFile', 142, 'skein.v1.FilePart', 'optional'],
   ],
   'skein.v1.FilePart': [
     ['path', 'path', 1, 'string', 'optional'],

@@ -3141,9 +3141,10 @@ export type VolumeOrder = {
   readonly needsEngine: boolean;
   readonly readFile: FilePart | undefined;
   readonly writeFile: FilePart | undefined;
+  readonly deleteFile: FilePart | undefined;
 };
 
-const KNOWN_VolumeOrder: ReadonlySet<number> = new Set([1, 2, 3, 120, 130, 131, 140, 141]);
+const KNOWN_VolumeOrder: ReadonlySet<number> = new Set([1, 2, 3, 120, 130, 131, 140, 141, 142]);
 export const VolumeOrder: Codec<VolumeOrder> = {
   name: 'skein.v1.VolumeOrder',
   create(init: Init<VolumeOrder> = {}): VolumeOrder {
@@ -3156,12 +3157,19 @@ export const VolumeOrder: Codec<VolumeOrder> = {
       needsEngine: init.needsEngine ?? false,
       readFile: init.readFile === undefined ? undefined : FilePart.create(init.readFile),
       writeFile: init.writeFile === undefined ? undefined : FilePart.create(init.writeFile),
+      deleteFile: init.deleteFile === undefined ? undefined : FilePart.create(init.deleteFile),
     };
   },
   encode: (message) => encodeWith(VolumeOrder.write, message),
   decode: (bytes) => decodeWith('skein.v1.VolumeOrder', VolumeOrder.read, bytes),
   write(w: Writer, m: VolumeOrder): void {
     let mark = 0;
+    if (m.deleteFile !== undefined) {
+      mark = w.length;
+      FilePart.write(w, m.deleteFile);
+      w.close(mark);
+      w.varint(1138);
+    }
     if (m.writeFile !== undefined) {
       mark = w.length;
       FilePart.write(w, m.writeFile);
@@ -3211,6 +3219,7 @@ export const VolumeOrder: Codec<VolumeOrder> = {
     let _needsEngine: boolean = false;
     let _readFile: FilePart | undefined;
     let _writeFile: FilePart | undefined;
+    let _deleteFile: FilePart | undefined;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -3241,6 +3250,10 @@ export const VolumeOrder: Codec<VolumeOrder> = {
           _writeFile = FilePart.read(r, (inner = r.nested(end)));
           r.leave(inner);
           break;
+        case 1138:
+          _deleteFile = FilePart.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
         default:
           r.skip(tag, KNOWN_VolumeOrder);
       }
@@ -3254,6 +3267,7 @@ export const VolumeOrder: Codec<VolumeOrder> = {
       needsEngine: _needsEngine,
       readFile: _readFile,
       writeFile: _writeFile,
+      deleteFile: _deleteFile,
     };
   },
 };

@@ -3,6 +3,7 @@ import { type Finding, warning } from '../../../../shared/client/consequences/fa
 import { claimantOfSlot, possibleDataUses } from '../../../../shared/model/data/data.ts';
 import { stackOf } from '../../../../shared/stack/labels.ts';
 import type { PlannedChange } from '../../../../shared/wire/gen/consequences.ts';
+import type { FileCopy } from '../../../../shared/wire/gen/mounts.ts';
 import type { Transaction } from '../../../cluster/store/transaction.ts';
 import type { View } from '../../../cluster/store/view.ts';
 import { copyText } from './file-copies.ts';
@@ -47,11 +48,15 @@ export function* formerFiles(view: View, { specs, stack }: PlannedChange): Itera
   }
 }
 
-/** Forgets the written files of a stack's removed services. Returns where they are. */
-export function forgetFormerFilesOf(tx: Transaction, stack: string): string[] {
-  const copies = formerRecords(tx)
+/** The written files of a stack's removed services. */
+export const formerFilesOf = (view: View, stack: string): readonly FileCopy[] =>
+  formerRecords(view)
     .flatMap(({ value }) => value.changedFiles)
     .filter(({ key }) => key.startsWith(`${stack}:`));
+
+/** Forgets those files. Returns where they are. */
+export function forgetFormerFilesOf(tx: Transaction, stack: string): string[] {
+  const copies = formerFilesOf(tx, stack);
   forgetFormerCopies(
     tx,
     copies.map(({ key }) => key),

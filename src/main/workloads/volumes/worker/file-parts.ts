@@ -1,4 +1,4 @@
-/** Reads and writes the parts of a changed file that follows its task to another node (BIND34). */
+/** The leader's orders for a changed file: to copy it to its task's new node (BIND34), or to delete it (PRV6). */
 import { createReadStream, existsSync } from 'node:fs';
 import { chmod, chown, copyFile, open, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { dirname, join, relative } from 'node:path';
@@ -34,13 +34,19 @@ async function setAccess(path: string, access: FileAccess): Promise<void> {
   await writeFile(join(dirname(path), SENT_OWNER), access.sentOwner, { flush: true });
 }
 
+const hasKeptFile = (root: string, path: string): boolean =>
+  new RegExp(`^[0-9a-f]+/${FILE}$`).test(relative(root, path)) && existsSync(path);
+
+export async function removeFile(root: string, { path }: FilePart): Promise<void> {
+  if (hasKeptFile(root, path)) await rm(dirname(path), { recursive: true, force: true });
+}
+
 /** Undefined if this node no longer has the file. */
 export async function readPart(
   root: string,
   { path, offset }: FilePart,
 ): Promise<FilePart | undefined> {
-  if (!new RegExp(`^[0-9a-f]+/${FILE}$`).test(relative(root, path)) || !existsSync(path))
-    return undefined;
+  if (!hasKeptFile(root, path)) return undefined;
   if (awaitsLog(path)) throw new Error(`the SQLite log of ${path} has not been applied yet`);
   const sent = await readFile(join(dirname(path), SENT), 'utf8');
   await using file = await open(path);

@@ -12,7 +12,7 @@ import type { Log } from '../../../log.ts';
 import type { Channel } from '../../../cluster/rpc/client.ts';
 import type { ServiceClient } from '../../../../shared/rpc/service.ts';
 import { Code, RpcError } from '../../../../shared/rpc/errors.ts';
-import { readPart, writePart } from './file-parts.ts';
+import { readPart, removeFile, writePart } from './file-parts.ts';
 import type { ThreadVolumes } from './thread-volumes.ts';
 
 type Leader = ServiceClient<'NodeVolumes'>;
@@ -125,12 +125,13 @@ export class VolumeAgent {
   }
 
   async #carryOut(
-    { name, recordId, paths, archive, needsEngine, readFile, writeFile }: VolumeOrder,
+    { name, recordId, paths, archive, needsEngine, readFile, writeFile, deleteFile }: VolumeOrder,
     signal: AbortSignal,
   ): Promise<Partial<CompleteVolumeOrderRequest>> {
     if (needsEngine) await this.#requireEngine();
     if (readFile !== undefined) return { file: await readPart(this.#keptDir, readFile) };
     if (writeFile !== undefined) return { file: await writePart(this.#keptDir, writeFile) };
+    if (deleteFile !== undefined) return removeFile(this.#keptDir, deleteFile).then(() => ({}));
     if (paths.length > 0) return { pathStates: await this.#examiner.examine(paths) };
     if (archive !== undefined)
       return { changes: (await this.#volumes.ask({ op: 'preview', archive }, signal)).changes };
