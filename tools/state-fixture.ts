@@ -314,7 +314,7 @@ async function addOutage(a: StoredHost): Promise<void> {
     echo http://127.0.0.1:9/hook | skein alert add sites --url-file - --after 1s --only outage
     skein service create -q -d --name nowhere --resolve-image never --publish 18099:80 \\
       --constraint node.labels.absent==true busybox`);
-  await expectStored(a, 'an outage', 'an address that needs a service');
+  await expectStored(a, 'an outage', "an outage's text", 'an address that needs a service');
   await a.until(`skein alert ls --format json | grep sites | grep '"failingSince":"'`);
   await a.sh('skein alert mute sites --for 2d; skein service rm nowhere; skein stack rm needy');
 }

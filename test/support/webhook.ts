@@ -27,6 +27,8 @@ export type JsonMessage = {
   readonly id: string;
   readonly type: string;
   readonly manager: string;
+  /** Version 0.7 sends none. */
+  readonly text?: string;
   readonly firing: readonly Item[];
   readonly resolved: readonly Item[];
 };

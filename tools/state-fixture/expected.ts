@@ -181,6 +181,8 @@ const EXPECTED = {
       .some(({ pending }) =>
         pending?.firing.some(({ addresses, named }) => addresses.length > 0 && named.length > 0),
       ),
+  "an outage's text": ({ resources }) =>
+    alertStates.among(resources).some(({ pending }) => (pending?.paragraphs.length ?? 0) > 0),
   'an address that needs a service': ({ resources }) =>
     alertStates
       .among(resources)

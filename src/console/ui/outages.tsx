@@ -19,7 +19,7 @@ const Outage = ({ outage }: { readonly outage: OutageRow }): VNode => (
     <Icon name="bad" />
     <div class="what">
       <div class="line">
-        <h2>{textOf([outage.headline, ' since ', outage.since])}</h2>
+        <h2>{textOf(outage.headline)}</h2>
         {outage.stack !== '' && (
           <Link to={stackAddress(outage.stack)}>{visible(outage.stack)}</Link>
         )}
@@ -30,7 +30,7 @@ const Outage = ({ outage }: { readonly outage: OutageRow }): VNode => (
       </p>
       {outage.next.map((sentence, at) => (
         <p key={at} class="reason">
-          <strong>Next:</strong> {textOf(sentence)}
+          <strong>{['Next:', 'Advice:'][at] ?? 'Otherwise:'}</strong> {textOf(sentence)}
         </p>
       ))}
     </div>

@@ -77,13 +77,12 @@ export type ProblemEntryRow = ProblemRow & {
 /** Texts, and times for the browser's zone. */
 export type SentenceRow = readonly (string | number)[];
 
-/** The addresses of one stack that are down. */
+/** The addresses of one stack that are down for one cause. */
 export type OutageRow = {
   readonly id: string;
-  readonly headline: string;
+  readonly headline: SentenceRow;
   readonly stack: string;
   readonly isExpendable: boolean;
-  readonly since: number;
   readonly cause: SentenceRow;
   readonly next: readonly SentenceRow[];
   /** The volumes that wait for their node, unless a user fails them over. */

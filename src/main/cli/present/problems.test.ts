@@ -76,6 +76,7 @@ test('[PRB150] an address that only needs a service is not called down, and an e
   const addresses = [{ name: 'a.test' }, { name: 'b\u001B[2J.test', needs: ['db'] }];
   const list = ProblemList.create({ outages: [{ since, addresses, cause: sentence`db crashes` }] });
   assert.deepEqual(linesOf(list, false, at(24 * 60).getTime()), [
-    'a.test is down, and b [2J.test needs a service that is down (db) since 2027-01-04 19:06: db crashes',
+    'a.test is down since 2027-01-04 19:06, and b [2J.test needs db, which is down since 2027-01-04',
+    '19:06: db crashes',
   ]);
 });

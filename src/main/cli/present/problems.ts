@@ -7,6 +7,7 @@ import {
 } from '../../../shared/model/monitoring/problem-entries.ts';
 import {
   outageHeadline,
+  partsOf,
   plainReason,
   symptomsText,
 } from '../../../shared/model/monitoring/problem-text.ts';
@@ -60,17 +61,13 @@ function hanging(lead: string, text: string, columns: number | undefined): strin
   return lines.map((each, at) => (at === 0 ? lead : ' '.repeat(lead.length)) + each);
 }
 
-export function outageLines(
-  { addresses, since, cause, next }: SiteOutage,
-  { nowMs, columns }: Layout,
-): string[] {
-  const time = (ms: number): string => minuteText(ms, nowMs);
-  const text = (parts: readonly SentencePart[]): string => sentenceText(parts, time);
-  const head = `${outageHeadline(addresses)} since ${time(millisOf(since))}: ${plainReason(text(cause))}`;
-  return [
-    ...hanging('', head, columns),
-    ...next.flatMap(({ parts }) => hanging('  ', text(parts), columns)),
-  ];
+export function outageLines(outage: SiteOutage, { nowMs, columns }: Layout): string[] {
+  const text = (parts: readonly SentencePart[]): string =>
+    sentenceText(parts, (ms) => minuteText(ms, nowMs));
+  return partsOf(outage).flatMap((part) => [
+    ...hanging('', `${text(outageHeadline(part))}: ${plainReason(text(part.cause))}`, columns),
+    ...part.next.flatMap(({ parts }) => hanging('  ', text(parts), columns)),
+  ]);
 }
 
 /** The addresses that are down, the entries, and a command for each entry (PRB150). */

@@ -1,5 +1,6 @@
 /** `skein cluster patch`. */
 import assert from 'node:assert/strict';
+import { PATCH_TIMEOUT } from '../../../shared/model/nodes/patching.ts';
 import { Flags } from '@oclif/core';
 import { nodeName } from '../../../shared/client/diagnosis/diagnosis.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
@@ -46,7 +47,7 @@ export class ClusterPatchCommand extends ClientCommand {
     }),
     timeout: Flags.string({
       description: 'Maximum time for each step, such as a drain, an installation or a reboot',
-      default: '10m',
+      default: PATCH_TIMEOUT,
     }),
   };
 

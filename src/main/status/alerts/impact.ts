@@ -6,26 +6,24 @@ import type { JobTerm } from '../../cluster/store/controller.ts';
 import type { View } from '../../cluster/store/view.ts';
 import { sentKeys } from '../alert-records/stored.ts';
 import { addressesOf, sitesOf } from '../problems/outages/sites.ts';
-import { OUTAGE, type Outage } from './core/outage.ts';
+import { OUTAGE, type Outage, reasonOf } from './core/outage.ts';
 import type { Input } from './core/planner.ts';
 import { utcText } from './core/text.ts';
+import { failoversOf } from './failovers.ts';
 import { reportedProblems } from './reported.ts';
 
 /** Releases end without a change of the list. */
 const POLL_MS = 2000;
 
-type Facts = Pick<Input, 'outages' | 'reported' | 'addresses'>;
+type Facts = Pick<Input, 'outages' | 'failovers' | 'reported' | 'addresses'>;
 
 function outageOf(site: SiteOutage, cause: Problem | undefined): Outage {
   const { key, name, stack, since } = site;
-  const names = site.services.map((service) => service.name);
-  const what = names.length === 1 ? `service ${names[0]} is` : `services ${names.join(', ')} are`;
-  const why = cause && `. Cause: ${cause.code} (${cause.kind} ${cause.name}): ${cause.reason}`;
   return {
     ...Problem.create({ key, name, stack, since, causedBy: cause?.key ?? site.causedBy }),
     code: OUTAGE,
     kind: stack === '' ? 'service' : 'stack',
-    reason: `${what} down${why ?? ''}`,
+    reason: reasonOf(site, cause),
     command: skeinCommand('problems'),
     addresses: [...new Set(site.addresses.map((address) => address.name))],
     next: site.next.map(({ parts }) => sentenceText(parts, utcText)).join('; '),
@@ -59,6 +57,7 @@ export class Impact {
     const unready = list.problems.filter(({ code }) => code === 'not-ready').map(({ key }) => key);
     return (this.#facts = store.view((view) => ({
       outages: this.#outagesOf(list),
+      failovers: failoversOf(view, list.problems),
       reported: reportedProblems(view, list.problems).union(new Set(unready)),
       addresses: wantedAddresses(view),
     })));

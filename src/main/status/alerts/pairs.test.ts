@@ -21,8 +21,8 @@ import { ServiceProblems } from '../problems/services/source.ts';
 import { labContext } from '../problems/testing/context.ts';
 import { ProblemTracker } from '../problems/tracker.ts';
 import { type Send, TICK_MS } from './context.ts';
+import { PAYLOADS } from './core/payload.ts';
 import { AFTER_DEFAULT_MS, FLAP_HOLD_MAX_MS } from './core/planner.ts';
-import { bodyOf } from './core/text.ts';
 import { LeaderSender } from './senders.ts';
 
 const MINUTE = 60_000;
@@ -217,19 +217,17 @@ async function strike(sites: Sites, random: Random, lastsMs: number): Promise<st
 }
 
 const textOf = (message: AlertMessage): string =>
-  bodyOf(message, { manager: 'n1', maxBytes: 100_000 });
+  PAYLOADS.ntfy(message, { alert: 'team', clusterId: 'cluster', manager: 'n1' }).body;
 
-/** The addresses in the headings of a message. */
+/** The addresses in the headlines of a message. */
 function claimsOf(message: AlertMessage) {
-  const headings = textOf(message).matchAll(/^(OUTAGE|STILL DOWN|ONGOING) .*?\((.*?)\)/gm);
-  return [...headings].flatMap(([, word, list = '']) =>
-    list.split('; ').flatMap((group) =>
-      (group.match(/\w+\.test/g) ?? []).map((address) => ({
-        address,
-        isNew: word === 'OUTAGE',
-        isDown: !group.endsWith('a service that is down'),
-      })),
-    ),
+  const clauses = textOf(message).matchAll(/(?:^|, and )(\w+\.test.*?) (STILL )?DOWN /gm);
+  return [...clauses].flatMap(([, subject = '', still]) =>
+    (subject.match(/\w+\.test/g) ?? []).map((address) => ({
+      address,
+      isNew: still === undefined,
+      isDown: !subject.includes(', which '),
+    })),
   );
 }
 

@@ -50,6 +50,29 @@ test('[ALR10] any text stays text, within the limit of each service', (t) => {
   }
 });
 
+test('[ALR10] [ALR99] the first facts stay text, and are kept when the rest does not fit', () => {
+  const fact = clip(PIECES.join(''), 500);
+  const lines = [fact, 'second', 'third', ...Array.from({ length: 20 }, () => '&'.repeat(500))];
+  const message = AlertMessage.create({ type: 'problems', paragraphs: [{ lines }, { lines }] });
+  const origin = { alert: 'team', clusterId: 'c', manager: 'm', isRestored: true };
+  const { text } = JSON.parse(PAYLOADS.slack(message, origin).body);
+  const { content } = JSON.parse(PAYLOADS.discord(message, origin).body);
+  const ntfy = PAYLOADS.ntfy(message, origin);
+  assert.doesNotMatch(text, /[<>]|&(?!amp;|lt;|gt;)/);
+  assert.match(content, /^```\n[^`]+\n```$/);
+  assert.ok(text.length <= 4000 && content.length <= 2000 && Buffer.byteLength(ntfy.body) < 4096);
+  assert.doesNotMatch(Object.values(ntfy.headers).join(), /channel/);
+  for (const body of [text, content.slice(4), ntfy.body])
+    assert.match(body, /^\(restored cluster\) .*channel.*\nsecond\nthird\n[^]* more; run /);
+});
+
+test('[ALR4] an outage that version 0.7 has stored is listed with its reason', () => {
+  const outage = { code: 'outage', kind: 'stack', name: 'shop', reason: 'service db is down' };
+  const message = AlertMessage.create({ type: 'problems', firing: [outage], ongoing: [outage] });
+  const { body } = PAYLOADS.ntfy(message, { alert: 'team', clusterId: 'c', manager: 'm' });
+  assert.match(body, /^PROBLEM outage: stack shop, .*\n {2}service db is down\nONGOING outage: /);
+});
+
 test('[PRB150] text says that a node does not answer, and JSON keeps the reason', () => {
   const origin = { alert: 'team', clusterId: 'c', manager: 'm' };
   for (const reason of [

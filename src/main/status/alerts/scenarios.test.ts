@@ -3,215 +3,33 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { withNeeds } from '../../../shared/model/depends-on.ts';
 import { classOf, PROBLEM_CODES, problemKey } from '../../../shared/model/monitoring/problems.ts';
-import { ROUTE_LABEL_PREFIX } from '../../../shared/model/routes/http-routes.ts';
-import { durationOf, timestampOf } from '../../../shared/model/time.ts';
-import { STACK_LABEL } from '../../../shared/model/stack-names.ts';
-import { type AlertMessage, StoredAlert } from '../../../shared/wire/gen/alerts.ts';
+import { durationOf } from '../../../shared/model/time.ts';
 import { StoredBackupTarget } from '../../../shared/wire/gen/backups.ts';
 import { Problem } from '../../../shared/wire/gen/problems.ts';
-import { StoredRelease } from '../../../shared/wire/gen/releases.ts';
-import { NodeSpecAvailability, type ServiceSpec } from '../../../shared/wire/gen/specs.ts';
+import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import {
   NodeStatusState,
   RestartPolicyRestartCondition,
   TaskState,
-  UpdateConfigFailureAction,
 } from '../../../shared/wire/gen/types.ts';
-import {
-  VolumeMode,
-  VolumeRecord,
-  VolumeRecordState,
-  VolumeSettings,
-} from '../../../shared/wire/gen/volume_records.ts';
 import type { Init } from '../../../shared/wire/runtime.ts';
-import { controllersOf } from '../../orchestration/leader/leader.ts';
 import { NODES } from '../../orchestration/leader/nodes/core/registry.ts';
-import { Fleet } from '../../orchestration/leader/services/testing/fleet.ts';
-import { RELEASE, releaseKey } from '../../workloads/releases/stored.ts';
 import { putTarget } from '../../workloads/volumes/backups/stored.ts';
 import { changeBackupState } from '../../workloads/volumes/backup-state.ts';
-import { updatePolicy, volumeRecords } from '../../workloads/volumes/stored.ts';
+import { volumeRecords } from '../../workloads/volumes/stored.ts';
 import { Causes, withCauses } from '../problems/causes.ts';
-import { VolumeProblems } from '../problems/data/volumes.ts';
-import { DownNodes } from '../problems/nodes/nodes.ts';
-import { failedReleases } from '../problems/releases.ts';
-import { ServiceProblems } from '../problems/services/source.ts';
 import type { Found } from '../problems/source.ts';
-import { labContext } from '../problems/testing/context.ts';
-import { ProblemTracker } from '../problems/tracker.ts';
-import { type Send, TICK_MS } from './context.ts';
+import { TICK_MS } from './context.ts';
 import { PAYLOADS } from './core/payload.ts';
-import { AFTER_DEFAULT_MS } from './core/planner.ts';
-import { LeaderSender } from './senders.ts';
-import { allAlerts, putAlert } from '../alert-records/stored.ts';
-import { dropPreview, PREVIEWS } from '../../workloads/previews/stored.ts';
-import { PreviewRecord } from '../../../shared/wire/gen/previews.ts';
+import { dropPreview } from '../../workloads/previews/stored.ts';
+import { API, MINUTE, ONE, ORIGIN, ROUTE, Shop, STACK } from './testing/shop.ts';
 
-const MINUTE = 60_000;
 const { READY, DOWN } = NodeStatusState;
-const STACK = { [STACK_LABEL]: 'shop' };
-const ROUTE = { [`${ROUTE_LABEL_PREFIX}0`]: 'shop.example.com:80' };
-const ONE = { case: 'replicated', value: { replicas: 1n } } as const;
-const ORIGIN = { alert: 'team', clusterId: 'cluster', manager: 'n2' };
 
 const JOB: Init<ServiceSpec> = {
   mode: { case: 'replicatedJob', value: { maxConcurrent: 1n, totalCompletions: 1n } },
   task: { restart: { condition: RestartPolicyRestartCondition.NONE } },
 };
-
-const API: Init<ServiceSpec> = {
-  mode: ONE,
-  update: { failureAction: UpdateConfigFailureAction.ROLLBACK },
-  annotations: {
-    labels: withNeeds({ ...STACK, ...ROUTE }, [{ name: 'db', condition: 'started' }]),
-  },
-};
-
-/** The database can only run on n1, and its volume has a standby on n3. The API has the route, and runs on n2. */
-class Shop extends Fleet {
-  readonly received: AlertMessage[] = [];
-  isApiBroken = false;
-  /** What a further source reports. */
-  found: readonly Found[] = [];
-  #leader = new DisposableStack();
-  #listed: readonly Problem[] = [];
-
-  static async start(): Promise<Shop> {
-    const shop = new Shop();
-    const alert = {
-      name: 'team',
-      after: durationOf(AFTER_DEFAULT_MS),
-      heartbeat: durationOf(MINUTE),
-    };
-    await shop.write((tx) => putAlert(tx, { ...StoredAlert.create({ alert }), id: 'alert' }));
-    const task = { placement: { constraints: ['node.id==n1'] } };
-    const mode = { case: 'global', value: {} } as const;
-    await shop.deploy('db', 'postgres', { mode, task, annotations: { labels: STACK } });
-    await shop.deploy('api', 'v1', API);
-    await shop.release({ release: { number: 1, outcome: 'succeeded', restorable: true } });
-    shop.time.turns.every(TICK_MS, () => shop.isApiBroken && shop.crashApi());
-    shop.elect();
-    await shop.pass(5 * MINUTE);
-    return shop;
-  }
-
-  get now() {
-    return timestampOf(this.env.nowMs());
-  }
-
-  get messages(): AlertMessage[] {
-    return this.received.filter(({ type }) => type === 'problems');
-  }
-
-  /** The messages with new problems. */
-  get alerts(): string[][] {
-    return this.messages
-      .filter(({ firing }) => firing.length > 0)
-      .map(({ firing }) => firing.map(({ code, name }) => `${code} ${name}`));
-  }
-
-  get resolved(): string[] {
-    return this.messages.flatMap(({ resolved }) => resolved.map(({ code }) => code));
-  }
-
-  get codes(): string[] {
-    return this.#listed.map(({ code }) => code);
-  }
-
-  /** The nodes have no volumes, so the tests store what the controllers of volumes would. */
-  override begin(): void {
-    this.lead((leading) =>
-      controllersOf(leading, undefined, this).filter(({ name }) => !name.startsWith('volume')),
-    );
-  }
-
-  loseLeader(): void {
-    this.#leader.dispose();
-  }
-
-  /** The new leader knows only what is stored. */
-  elect(): void {
-    this.loseLeader();
-    this.begin();
-    const stack = (this.#leader = new DisposableStack());
-    const context = labContext(this);
-    const tracker = stack.use(
-      new ProblemTracker(context, [
-        new ServiceProblems(context),
-        failedReleases(context),
-        new DownNodes(context),
-        new VolumeProblems(context),
-        { subject: 'the rest', hasStacks: true, read: () => ({ found: this.found }) },
-      ]),
-    );
-    tracker.subscribe(({ problems }) => (this.#listed = problems));
-    const { store, env, log } = this;
-    const send: Send = async (_, message) => void this.received.push(message);
-    const term = { store, env, log, signal: new AbortController().signal };
-    const sender = stack.use(new LeaderSender(term, tracker, send));
-    stack.defer(this.time.turns.every(TICK_MS, () => sender.tick(store.view(allAlerts))));
-  }
-
-  async deploy(name: string, image: string, spec: Init<ServiceSpec>): Promise<void> {
-    const applied = this.apply(image, spec, name);
-    await this.pass(1000);
-    await applied;
-  }
-
-  release({ release, ...fields }: Init<StoredRelease>): Promise<void> {
-    const stored = StoredRelease.create({
-      ...fields,
-      release: { stack: 'shop', time: this.now, ...release },
-    });
-    const id = `release${stored.release.number}`;
-    return this.write((tx) => RELEASE.write(tx, id, stored, releaseKey(stored.release)));
-  }
-
-  crashApi(): void {
-    this.crash('api');
-  }
-
-  crash(name: string): void {
-    const rows = this.store.view((view) =>
-      view.tasks.byService(name).map(({ id, state }) => ({ id, state })),
-    );
-    for (const { id, state } of rows)
-      if (state === TaskState.RUNNING) this.endTask(id, TaskState.FAILED);
-  }
-
-  setState(nodeId: string, state: NodeStatusState): void {
-    this.setNode(nodeId, state, NodeSpecAvailability.ACTIVE);
-  }
-
-  volume(fields: Init<VolumeRecord> = {}): Promise<void> {
-    const record = VolumeRecord.create({
-      name: 'shop_data',
-      source: 'shop_data',
-      mode: VolumeMode.FOLLOW,
-      state: VolumeRecordState.BOUND,
-      home: { nodeId: 'n1', hostname: 'n1' },
-      since: this.now,
-      users: [{ service: 'db' }],
-      standbys: [
-        { place: { nodeId: 'n3', hostname: 'n3' }, directory: 'copy', capturedAt: this.now },
-      ],
-      ...fields,
-    });
-    return this.write((tx) => {
-      if (volumeRecords.get(tx, 'v') === undefined) volumeRecords.create(tx, 'v', record);
-      else volumeRecords.update(tx, 'v', record);
-    });
-  }
-
-  makePreview(stack: string): Promise<void> {
-    return this.write((tx) => PREVIEWS.create(tx, stack, PreviewRecord.create({ stack })));
-  }
-
-  settings(init: Init<VolumeSettings>): Promise<void> {
-    const settings = VolumeSettings.create(init);
-    return this.write((tx) => updatePolicy(tx, 'shop_data', { settings }, this.env.newId));
-  }
-}
 
 test('[ALR1] one crash sends nothing', async () => {
   const shop = await Shop.start();
@@ -287,7 +105,7 @@ test("[ALR13] [ALR14] the death of the database's node, which led, is one messag
   assert.deepEqual(shop.alerts, [['node-down n1', 'outage shop']]);
   const [first = assert.fail()] = shop.messages;
   const { title, firing } = JSON.parse(PAYLOADS.json(first, ORIGIN).body);
-  assert.equal(title, 'Skein alert team: 1 outage, 1 new problem');
+  assert.match(title, /^shop.example.com is DOWN since .*: n1 does not answer\.$/);
   assert.match(firing[0].reason, /it affects service api \(crashing\), service db /);
   assert.partialDeepStrictEqual(firing[1], {
     key: 'outage/stack/shop',
@@ -295,10 +113,8 @@ test("[ALR13] [ALR14] the death of the database's node, which led, is one messag
     addresses: ['shop.example.com'],
     causedBy: 'node-down/node/n1',
   });
-  assert.match(
-    PAYLOADS.ntfy(first, ORIGIN).body,
-    /^OUTAGE stack shop \(shop.example.com\), since .*\n.* down. Cause: node-down \(node n1\): .*\n {2}Next: volume shop_data fails over at about .* UTC to its copy of /m,
-  );
+  assert.match(firing[1].reason, / down. Cause: node-down \(node n1\): /);
+  assert.match(firing[1].next, /^it recovers by itself at about .* UTC, by a failover that loses /);
 
   await shop.pass(2 * MINUTE);
   shop.elect();
@@ -314,7 +130,7 @@ test("[ALR13] [ALR14] the death of the database's node, which led, is one messag
   assert.ok(Math.abs(resolved[1].durationSeconds - lastedSeconds) < 10);
   assert.match(
     PAYLOADS.ntfy(last, ORIGIN).body,
-    /^RESOLVED outage of stack shop .* after 5m\d+s$/m,
+    /^shop.example.com is BACK since .* after an outage of 5m\d+s\.$/m,
   );
 });
 
@@ -328,7 +144,10 @@ test('[ALR2] [ALR14] if the node returns and the API stays broken, one more mess
   assert.deepEqual(shop.alerts, [['node-down n1', 'outage shop'], ['crashing api']]);
   assert.deepEqual(shop.resolved, ['node-down']);
   const last = shop.messages.at(-1) ?? assert.fail();
-  assert.match(PAYLOADS.ntfy(last, ORIGIN).body, /^STILL DOWN stack shop/);
+  assert.match(
+    PAYLOADS.ntfy(last, ORIGIN).body,
+    /^shop.example.com is STILL DOWN since .*: api crashes/,
+  );
 });
 
 test('[ALR13] [ALR14] an outage lasts until the replacement of a lost task serves, also across an election', async () => {
@@ -376,9 +195,12 @@ test('[ALR14] the outage of a site that is scaled to zero is closed, but not res
   await shop.deploy('api', 'v1', { ...API, mode: { case: 'replicated', value: { replicas: 0n } } });
   await shop.pass(5 * MINUTE);
   const [, last = assert.fail(), ...others] = shop.messages;
-  const { headers, body } = PAYLOADS.ntfy(last, ORIGIN);
-  assert.deepEqual([headers['x-title'], others], ['Skein alert team: 1 outage closed', []]);
-  assert.match(body, /^CLOSED outage of .*: shop.example.com was stopped or removed/);
+  const { body } = PAYLOADS.ntfy(last, ORIGIN);
+  assert.deepEqual(others, []);
+  assert.match(
+    body,
+    /^The outage of shop.example.com is CLOSED .*: shop.example.com was stopped or removed/,
+  );
   assert.match(JSON.parse(PAYLOADS.json(last, ORIGIN).body).resolved[0].reason, /or removed/);
 });
 
@@ -513,9 +335,14 @@ test('[ALR95] [ALR96] an outage of a needed service hides no crash of the site, 
   }
   assert.deepEqual(
     shop.messages.map(
-      (each) => /^OUTAGE stack shop \((.*)\)/m.exec(PAYLOADS.ntfy(each, ORIGIN).body)?.[1],
+      (each) =>
+        /^(.*? is DOWN)(?: \(flapping\))? since /.exec(PAYLOADS.ntfy(each, ORIGIN).body)?.[1],
     ),
-    ['shop.example.com needs a service that is down', 'shop.example.com', 'shop.example.com'],
+    [
+      'shop.example.com needs mail, which is DOWN',
+      'shop.example.com is DOWN',
+      'shop.example.com is DOWN',
+    ],
   );
   shop.isApiBroken = false;
   stopCrashing();

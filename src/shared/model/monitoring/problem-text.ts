@@ -1,28 +1,59 @@
-/** The words that `skein problems` and the console share. */
-import type { OutageAddress } from '../../wire/gen/problems.ts';
+/** The words that `skein problems`, the console and alerts share. */
+import type { OutageAddress, SentencePart, SiteOutage } from '../../wire/gen/problems.ts';
+import { millisOf } from '../time.ts';
+import { sentence } from './sentence.ts';
 
 const NAMES_MAX = 12;
+/** Times are shown to the minute. */
+const SAME_TIME_MS = 60_000;
 
-function namesText(names: readonly string[]): string {
+export function namesText(names: readonly string[], max = NAMES_MAX): string {
   const all = [...new Set(names)];
-  const more = all.length > NAMES_MAX ? ` and ${all.length - NAMES_MAX} more` : '';
-  return all.slice(0, NAMES_MAX).join(', ') + more;
+  const more = all.length > max ? ` and ${all.length - max} more` : '';
+  return all.slice(0, max).join(', ') + more;
 }
 
-/** Such as `shop.example.com is down`. An address that only needs a service may still answer (PRB150). */
-export function outageHeadline(addresses: readonly OutageAddress[]): string {
-  const groups = Map.groupBy(addresses, ({ needs }) => needs.length === 0);
-  const clause = (isDown: boolean, one: string, several: string): string[] => {
-    const names = groups.get(isDown)?.map(({ name }) => name) ?? [];
-    return names.length === 0
-      ? []
-      : [`${namesText(names)} ${new Set(names).size === 1 ? one : several}`];
-  };
-  const needed = `a service that is down (${namesText(addresses.flatMap(({ needs }) => needs))})`;
-  return [
-    ...clause(true, 'is down', 'are down'),
-    ...clause(false, `needs ${needed}`, `need ${needed}`),
-  ].join(', and ');
+/** One for each cause. A manager of version 0.7 sends only the whole. */
+export const partsOf = (outage: SiteOutage): readonly SiteOutage[] =>
+  outage.parts.length > 0 ? outage.parts : [outage];
+
+type Clause = { readonly isOwn: boolean; sinceMs: number; readonly members: OutageAddress[] };
+
+/** The addresses that are down since the same time, and then those that need a service which is. */
+function clausesOf({ addresses, services, since }: SiteOutage): Clause[] {
+  const times = new Map(services.map((each) => [each.name, millisOf(each.since)]));
+  const clauses: Clause[] = [];
+  for (const address of addresses) {
+    const isOwn = address.needs.length === 0;
+    const names = isOwn ? [address.service] : address.needs;
+    const sinceMs = Math.min(...names.map((name) => times.get(name) ?? millisOf(since)));
+    const same = clauses.find(
+      (each) => each.isOwn === isOwn && Math.abs(each.sinceMs - sinceMs) < SAME_TIME_MS,
+    );
+    if (same === undefined) clauses.push({ isOwn, sinceMs, members: [address] });
+    else {
+      same.members.push(address);
+      same.sinceMs = Math.min(same.sinceMs, sinceMs);
+    }
+  }
+  return clauses.toSorted((a, b) => Number(b.isOwn) - Number(a.isOwn));
+}
+
+/** Such as `shop.example.com is down since TIME`. An address that only needs a service may still answer (PRB150). */
+export function outageHeadline(
+  outage: SiteOutage,
+  { down = 'down', namesMax = NAMES_MAX } = {},
+): SentencePart[] {
+  const state = outage.unconfirmed ? `probably ${down}` : down;
+  const verb = (names: readonly string[], one: string, several: string): string =>
+    new Set(names).size === 1 ? one : several;
+  return clausesOf(outage).flatMap(({ isOwn, sinceMs, members }, index) => {
+    const [names, needs] = [members.map(({ name }) => name), members.flatMap((each) => each.needs)];
+    const claim = isOwn
+      ? verb(names, 'is', 'are')
+      : `${verb(names, 'needs', 'need')} ${namesText(needs, namesMax)}, which ${verb(needs, 'is', 'are')}`;
+    return sentence`${index === 0 ? '' : ', and '}${namesText(names, namesMax)} ${claim} ${state} since ${new Date(sinceMs)}`;
+  });
 }
 
 type Symptom = { readonly code: string; readonly name: string; readonly title: string };

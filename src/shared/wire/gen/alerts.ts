@@ -408,9 +408,10 @@ export type AlertMessage = {
   readonly resolved: readonly AlertItem[];
   readonly omitted: number;
   readonly ongoing: readonly AlertItem[];
+  readonly paragraphs: readonly AlertParagraph[];
 };
 
-const KNOWN_AlertMessage: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7]);
+const KNOWN_AlertMessage: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8]);
 export const AlertMessage: Codec<AlertMessage> = {
   name: 'skein.v1.AlertMessage',
   create(init: Init<AlertMessage> = {}): AlertMessage {
@@ -422,12 +423,19 @@ export const AlertMessage: Codec<AlertMessage> = {
       resolved: (init.resolved ?? []).map((v) => AlertItem.create(v)),
       omitted: init.omitted ?? 0,
       ongoing: (init.ongoing ?? []).map((v) => AlertItem.create(v)),
+      paragraphs: (init.paragraphs ?? []).map((v) => AlertParagraph.create(v)),
     };
   },
   encode: (message) => encodeWith(AlertMessage.write, message),
   decode: (bytes) => decodeWith('skein.v1.AlertMessage', AlertMessage.read, bytes),
   write(w: Writer, m: AlertMessage): void {
     let mark = 0;
+    for (let i = m.paragraphs.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      AlertParagraph.write(w, m.paragraphs[i]!);
+      w.close(mark);
+      w.varint(66);
+    }
     for (let i = m.ongoing.length - 1; i >= 0; i -= 1) {
       mark = w.length;
       AlertItem.write(w, m.ongoing[i]!);
@@ -472,6 +480,7 @@ export const AlertMessage: Codec<AlertMessage> = {
     const _resolved: AlertItem[] = [];
     let _omitted: number = 0;
     const _ongoing: AlertItem[] = [];
+    const _paragraphs: AlertParagraph[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -499,6 +508,10 @@ export const AlertMessage: Codec<AlertMessage> = {
           _ongoing.push(AlertItem.read(r, (inner = r.nested(end))));
           r.leave(inner);
           break;
+        case 66:
+          _paragraphs.push(AlertParagraph.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
         default:
           r.skip(tag, KNOWN_AlertMessage);
       }
@@ -511,6 +524,56 @@ export const AlertMessage: Codec<AlertMessage> = {
       resolved: _resolved,
       omitted: _omitted,
       ongoing: _ongoing,
+      paragraphs: _paragraphs,
+    };
+  },
+};
+
+export type AlertParagraph = {
+  readonly lines: readonly string[];
+  readonly keys: readonly string[];
+};
+
+const KNOWN_AlertParagraph: ReadonlySet<number> = new Set([1, 2]);
+export const AlertParagraph: Codec<AlertParagraph> = {
+  name: 'skein.v1.AlertParagraph',
+  create(init: Init<AlertParagraph> = {}): AlertParagraph {
+    return {
+      lines: [...(init.lines ?? [])],
+      keys: [...(init.keys ?? [])],
+    };
+  },
+  encode: (message) => encodeWith(AlertParagraph.write, message),
+  decode: (bytes) => decodeWith('skein.v1.AlertParagraph', AlertParagraph.read, bytes),
+  write(w: Writer, m: AlertParagraph): void {
+    for (let i = m.keys.length - 1; i >= 0; i -= 1) {
+      w.string(m.keys[i]!);
+      w.varint(18);
+    }
+    for (let i = m.lines.length - 1; i >= 0; i -= 1) {
+      w.string(m.lines[i]!);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): AlertParagraph {
+    const _lines: string[] = [];
+    const _keys: string[] = [];
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _lines.push(r.string());
+          break;
+        case 18:
+          _keys.push(r.string());
+          break;
+        default:
+          r.skip(tag, KNOWN_AlertParagraph);
+      }
+    }
+    return {
+      lines: _lines,
+      keys: _keys,
     };
   },
 };

@@ -1524,6 +1524,11 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['resolved', 'resolved', 5, 'skein.v1.AlertItem', 'repeated'],
     ['omitted', 'omitted', 6, 'uint32', 'optional'],
     ['ongoing', 'ongoing', 7, 'skein.v1.AlertItem', 'repeated'],
+    ['paragraphs', 'paragraphs', 8, 'skein.v1.AlertParagraph', 'repeated'],
+  ],
+  'skein.v1.AlertParagraph': [
+    ['lines', 'lines', 1, 'string', 'repeated'],
+    ['keys', 'keys', 2, 'string', 'repeated'],
   ],
   'skein.v1.AlertState': [
     ['open', 'open', 1, 'skein.v1.AlertItem', 'repeated'],
@@ -3010,6 +3015,9 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['failover_volumes', 'failoverVolumes', 10, 'string', 'repeated'],
     ['expendable', 'expendable', 11, 'bool', 'optional'],
     ['operation', 'operation', 12, 'string', 'optional'],
+    ['parts', 'parts', 13, 'skein.v1.SiteOutage', 'repeated'],
+    ['recovers', 'recovers', 14, 'bool', 'optional'],
+    ['unconfirmed', 'unconfirmed', 15, 'bool', 'optional'],
   ],
   'skein.v1.OutageAddress': [
     ['name', 'name', 1, 'string', 'optional'],

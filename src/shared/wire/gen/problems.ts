@@ -378,9 +378,14 @@ export type SiteOutage = {
   readonly failoverVolumes: readonly string[];
   readonly expendable: boolean;
   readonly operation: string;
+  readonly parts: readonly SiteOutage[];
+  readonly recovers: boolean;
+  readonly unconfirmed: boolean;
 };
 
-const KNOWN_SiteOutage: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12]);
+const KNOWN_SiteOutage: ReadonlySet<number> = new Set([
+  1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15,
+]);
 export const SiteOutage: Codec<SiteOutage> = {
   name: 'skein.v1.SiteOutage',
   create(init: Init<SiteOutage> = {}): SiteOutage {
@@ -397,12 +402,29 @@ export const SiteOutage: Codec<SiteOutage> = {
       failoverVolumes: [...(init.failoverVolumes ?? [])],
       expendable: init.expendable ?? false,
       operation: init.operation ?? '',
+      parts: (init.parts ?? []).map((v) => SiteOutage.create(v)),
+      recovers: init.recovers ?? false,
+      unconfirmed: init.unconfirmed ?? false,
     };
   },
   encode: (message) => encodeWith(SiteOutage.write, message),
   decode: (bytes) => decodeWith('skein.v1.SiteOutage', SiteOutage.read, bytes),
   write(w: Writer, m: SiteOutage): void {
     let mark = 0;
+    if (m.unconfirmed !== false) {
+      w.bool(m.unconfirmed);
+      w.varint(120);
+    }
+    if (m.recovers !== false) {
+      w.bool(m.recovers);
+      w.varint(112);
+    }
+    for (let i = m.parts.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      SiteOutage.write(w, m.parts[i]!);
+      w.close(mark);
+      w.varint(106);
+    }
     if (m.operation !== '') {
       w.string(m.operation);
       w.varint(98);
@@ -474,6 +496,9 @@ export const SiteOutage: Codec<SiteOutage> = {
     const _failoverVolumes: string[] = [];
     let _expendable: boolean = false;
     let _operation: string = '';
+    const _parts: SiteOutage[] = [];
+    let _recovers: boolean = false;
+    let _unconfirmed: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -518,6 +543,16 @@ export const SiteOutage: Codec<SiteOutage> = {
         case 98:
           _operation = r.string();
           break;
+        case 106:
+          _parts.push(SiteOutage.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
+        case 112:
+          _recovers = r.bool();
+          break;
+        case 120:
+          _unconfirmed = r.bool();
+          break;
         default:
           r.skip(tag, KNOWN_SiteOutage);
       }
@@ -535,6 +570,9 @@ export const SiteOutage: Codec<SiteOutage> = {
       failoverVolumes: _failoverVolumes,
       expendable: _expendable,
       operation: _operation,
+      parts: _parts,
+      recovers: _recovers,
+      unconfirmed: _unconfirmed,
     };
   },
 };

@@ -10,6 +10,7 @@ import {
 import { causesFirst, problemEntries } from '../../../shared/model/monitoring/problem-entries.ts';
 import {
   outageHeadline,
+  partsOf,
   plainReason,
   symptomsText,
 } from '../../../shared/model/monitoring/problem-text.ts';
@@ -106,13 +107,15 @@ const sentenceRow = (parts: readonly SentencePart[]): SentenceRow =>
   ]);
 
 export const outageRows = (outages: readonly SiteOutage[]): OutageRow[] =>
-  outages.slice(0, PAGE_ROWS).map((outage) => ({
-    id: outage.key,
-    headline: clipped(outageHeadline(outage.addresses)),
-    stack: outage.stack,
-    isExpendable: outage.expendable,
-    since: millisOf(outage.since),
-    cause: sentenceRow(outage.cause),
-    next: outage.next.slice(0, UNDER_MAX).map(({ parts }) => sentenceRow(parts)),
-    failoverVolumes: outage.failoverVolumes.slice(0, UNDER_MAX),
-  }));
+  outages
+    .flatMap(partsOf)
+    .slice(0, PAGE_ROWS)
+    .map((outage) => ({
+      id: `${outage.key}/${outage.services[0]?.name ?? ''}`,
+      headline: sentenceRow(outageHeadline(outage)),
+      stack: outage.stack,
+      isExpendable: outage.expendable,
+      cause: sentenceRow(outage.cause),
+      next: outage.next.slice(0, UNDER_MAX).map(({ parts }) => sentenceRow(parts)),
+      failoverVolumes: outage.failoverVolumes.slice(0, UNDER_MAX),
+    }));

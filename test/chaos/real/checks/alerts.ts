@@ -83,6 +83,32 @@ function* falseRecoveries({ samples, alerts }: Observations): Generator<Violatio
   }
 }
 
+const LOSSY_COMMAND = /skein (?:volume (?:failover|reset|revert)|backup restore)/;
+
+/** What is wrong with the first three lines of a message (ALR99, ALR100). */
+function misleading({ text, firing }: AlertMessage): string | undefined {
+  if (text === undefined) return undefined;
+  const [first = '', outlook = '', advice = ''] = text.split('\n');
+  const hasFailedOver = firing.some(({ code }) => code === 'failed-over');
+  if (hasFailedOver && !/^The writes from .* are lost/m.test(text))
+    return 'does not say what its failover has lost';
+  if (hasFailedOver && / new problem/.test(first)) return 'calls a failover a problem';
+  if (!firing.some(({ code }) => code === 'outage')) return undefined;
+  if (hasFailedOver && /RECOVERING/.test(first)) return undefined;
+  if (!/ DOWN .*since .* UTC: ./.test(first)) return 'does not begin with what is down, and why';
+  if (!/recover|update is still in progress/.test(outlook))
+    return 'does not say whether it recovers';
+  return LOSSY_COMMAND.test(outlook + advice) ? 'first advises a loss of data' : undefined;
+}
+
+function* misleadingTexts({ alerts }: Observations): Generator<Violation> {
+  for (const message of alerts) {
+    const fault = misleading(message);
+    if (fault !== undefined)
+      yield { atMs: message.atMs, text: `an alert ${fault}: ${message.text}` };
+  }
+}
+
 /** Visitors do not use a host that is down. */
 function wasNoticed(step: StepRecord, samples: readonly Sample[]): boolean {
   const own = samplesOf(step, samples).filter(({ path }) => VISITOR_PATHS.includes(path));
@@ -119,7 +145,8 @@ function* needlessAlerts({ samples, steps, alerts }: Observations): Generator<Vi
 }
 
 export function* checkAlerts(seen: Observations): Generator<Violation> {
-  for (const check of [silentOutages, falseRecoveries, needlessAlerts]) yield* check(seen);
+  for (const check of [silentOutages, falseRecoveries, misleadingTexts, needlessAlerts])
+    yield* check(seen);
 }
 
 /** A line for each message, for the run's report. */

@@ -89,10 +89,14 @@ export class Failures {
     );
   }
 
+  get all(): Timed[] {
+    return [...this.#timed.values()];
+  }
+
   /** The failures of the open outages that their messages have not called down. */
   unnamed(open: readonly AlertItem[]): Timed[] {
     const byKey = new Map(open.map(({ key, named }) => [key, named]));
-    return [...this.#timed.values()].filter(({ key, checksum }) => {
+    return this.all.filter(({ key, checksum }) => {
       const named = byKey.get(key);
       return named !== undefined && named.length < NAMED_MAX && !named.includes(checksum);
     });

@@ -3,7 +3,7 @@ import { withoutOutput } from '../../../../shared/model/tasks/task-cause.ts';
 import { AlertItem } from '../../../../shared/wire/gen/alerts.ts';
 import type { OutageAddress, Problem } from '../../../../shared/wire/gen/problems.ts';
 import { namedBy, type Timed } from './failures.ts';
-import type { Outage } from './outage.ts';
+import { type Outage, reasonOf } from './outage.ts';
 import { clip } from './text.ts';
 
 export const ADDRESSES_MAX = 5;
@@ -60,17 +60,22 @@ export function detailsOf(
   };
 }
 
-/** An open outage, as of the failures that its messages have not called down. */
+/** An open outage, as of the failures that its messages have not called down, and with their cause. */
 export function grownItem(
   outage: Outage,
   failures: readonly Timed[],
+  problems: readonly Problem[],
   hasDetails: boolean,
 ): AlertItem {
   const services = new Set(failures.map(({ service }) => service.name));
-  const reason = `now also down: ${[...services].join(', ')}; ${outage.reason}`;
+  const cause = problems.find(({ key }) =>
+    failures.some(({ service }) => service.causedBy === key),
+  );
+  const reason = `now also down: ${[...services].join(', ')}; ${reasonOf(outage.site, cause)}`;
   return {
     ...itemOf(outage, Math.min(...failures.map(({ fromMs }) => fromMs))),
     ...addressesOf(outage, new Set(failures.map(({ name }) => name))),
+    causedBy: cause?.key ?? outage.causedBy,
     named: namedBy(outage),
     ...(hasDetails && detailsOf({ ...outage, reason })),
   };

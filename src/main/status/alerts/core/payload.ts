@@ -4,19 +4,11 @@ import { timestampOf } from '../../../../shared/model/time.ts';
 import { timeText } from '../../../../shared/spec/message-json.ts';
 import type { AlertItem, AlertMessage } from '../../../../shared/wire/gen/alerts.ts';
 import { isOutage } from './outage.ts';
-import { bodyOf, secondsOf, titleOf } from './text.ts';
+import { bodyOf, secondsOf, type Sender, summaryOf, textOf, titleOf } from './text.ts';
 
 export type Payload = { readonly headers: Readonly<Record<string, string>>; readonly body: string };
 
-export type Origin = {
-  /** The alert's name. */
-  readonly alert: string;
-  readonly clusterId: string;
-  /** The hostname of the manager that sends. */
-  readonly manager: string;
-  /** The cluster was restored and not resumed, so it may be a test beside the original. */
-  readonly isRestored?: boolean;
-};
+export type Origin = Sender & { readonly clusterId: string };
 
 /** Slack splits a longer text, Discord refuses it, and ntfy turns it into an attachment. */
 const TEXT_MAX = { slack: 4000, discord: 2000, ntfy: 4095 } as const;
@@ -49,6 +41,7 @@ function json(message: AlertMessage, origin: Origin): Payload {
     manager,
     restored: isRestored,
     title: titleOf(origin, message),
+    text: textOf(origin, message, { maxBytes: TEXT_MAX.slack }),
     firing: message.firing.map((item) => ({
       ...itemJson(item),
       tasks: item.tasks,
@@ -73,11 +66,8 @@ const escapeSlack = (text: string): string =>
   text.replaceAll('&', '&amp;').replaceAll('<', '&lt;').replaceAll('>', '&gt;');
 
 function slack(message: AlertMessage, origin: Origin): Payload {
-  const { manager } = origin;
-  const title = `${titleOf(origin, message)}\n`;
-  const maxBytes = TEXT_MAX.slack - title.length;
   return asJson({
-    text: title + bodyOf(message, { manager, maxBytes, escape: escapeSlack }),
+    text: textOf(origin, message, { maxBytes: TEXT_MAX.slack, escape: escapeSlack }),
     mrkdwn: false,
     parse: 'none',
     link_names: false,
@@ -90,29 +80,28 @@ function slack(message: AlertMessage, origin: Origin): Payload {
 const escapeDiscord = (text: string): string => text.replaceAll('`', "'");
 
 function discord(message: AlertMessage, origin: Origin): Payload {
-  const { manager } = origin;
-  const [start, end] = [`\`\`\`\n${titleOf(origin, message)}\n`, '\n```'];
+  const [start, end] = ['```\n', '\n```'];
   const maxBytes = TEXT_MAX.discord - start.length - end.length;
   return asJson({
-    content: start + bodyOf(message, { manager, maxBytes, escape: escapeDiscord }) + end,
+    content: start + textOf(origin, message, { maxBytes, escape: escapeDiscord }) + end,
     allowed_mentions: { parse: [] },
     flags: DISCORD_SUPPRESS_EMBEDS,
   });
 }
 
-/** ntfy takes commands from headers, so users' text is only in the body. */
+/** ntfy takes commands from headers, so users' text is only in the body. A message about an outage therefore has no title. */
 function ntfy(message: AlertMessage, origin: Origin): Payload {
-  const { manager } = origin;
+  const hasTitle = message.paragraphs.length === 0;
   const isFiring = message.firing.length > 0;
   const calm = message.type === 'heartbeat' ? 'min' : 'default';
   return {
     headers: {
       'content-type': 'text/plain; charset=utf-8',
-      'x-title': titleOf(origin, message),
+      ...(hasTitle && { 'x-title': summaryOf(origin, message) }),
       'x-priority': isFiring ? 'high' : calm,
       'x-tags': isFiring || message.ongoing.length > 0 ? 'warning' : 'white_check_mark',
     },
-    body: bodyOf(message, { manager, maxBytes: TEXT_MAX.ntfy }),
+    body: (hasTitle ? bodyOf : textOf)(origin, message, { maxBytes: TEXT_MAX.ntfy }),
   };
 }
 

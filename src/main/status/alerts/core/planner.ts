@@ -20,7 +20,8 @@ import {
 import type { Problem } from '../../../../shared/wire/gen/problems.ts';
 import { Failures, namedBy, type Timed } from './failures.ts';
 import { addressesOf, detailsOf, grownItem, itemOf, storedAddress } from './items.ts';
-import { isOutage, OUTAGE, type Outage } from './outage.ts';
+import { type Failover, isOutage, OUTAGE, type Outage } from './outage.ts';
+import { paragraphsOf } from './paragraphs.ts';
 import { allowsHeartbeats, FLAP_MEMORY_MS, OPEN_MAX } from './state.ts';
 
 const RETRY = { firstMs: 5000, maxMs: 300_000 } as const;
@@ -66,6 +67,7 @@ export type Input = {
   readonly state: AlertState;
   readonly problems: readonly Problem[];
   readonly outages: readonly Outage[];
+  readonly failovers?: readonly Failover[];
   /** The keys of the problems that a deploy has already shown to its user, and that need nobody else. */
   readonly reported: ReadonlySet<string>;
   /** The routes and published ports that are meant to answer. Needed only while a sent outage is open. */
@@ -116,6 +118,7 @@ export class Planner {
   /** The listed problems, whichever codes the alert sends. */
   #problems: readonly Problem[] = [];
   #outages: readonly Outage[] = [];
+  #failovers: readonly Failover[] = [];
   #addresses: Input['addresses'];
   /** The keys of the problems that cause an outage which this alert does not send. */
   #ofOutages: ReadonlySet<string> = new Set();
@@ -137,7 +140,7 @@ export class Planner {
   observe(input: Input, nowMs: number): void {
     const { state, problems, outages, isComplete } = input;
     [this.#observedMs, this.#problems, this.#outages] = [nowMs, problems, outages];
-    this.#addresses = input.addresses;
+    [this.#addresses, this.#failovers] = [input.addresses, input.failovers ?? []];
     const listed = this.#see(input, nowMs);
     const unsent = outages.filter((outage) => !listed.has(outage.key) && !isPlanned(outage));
     this.#ofOutages = new Set(unsent.map(({ causedBy }) => causedBy));
@@ -269,7 +272,17 @@ export class Planner {
     const { grown, ongoing } = this.#continued(state, fresh);
     const [firing, omitted] = [[...grown, ...begun], due.length - begun.length];
     const message = this.#message({ type: 'problems', firing, resolved, ongoing, omitted });
-    return { kind: 'queue', message };
+    const paragraphs = paragraphsOf(message, {
+      outages: [
+        ...this.#outages,
+        ...due.flatMap(({ problem }) => ('site' in problem ? problem : [])),
+      ],
+      problems: this.#problems,
+      failovers: this.#failovers,
+      failures: this.#failures.all,
+      fresh,
+    });
+    return { kind: 'queue', message: { ...message, paragraphs } };
   }
 
   /** What has lasted for its delay, and no message represents yet. */
@@ -316,7 +329,7 @@ export class Planner {
       const [outage, failures] = [outages.get(item.key), failuresByKey.get(item.key)];
       if (outage === undefined) continue;
       if (failures === undefined) ongoing.push({ ...item, ...addressesOf(outage), named: [] });
-      else grown.push(grownItem(outage, failures, grown.length < DETAILED_MAX));
+      else grown.push(grownItem(outage, failures, this.#problems, grown.length < DETAILED_MAX));
     }
     return { grown, ongoing: ongoing.slice(0, DETAILED_MAX) };
   }

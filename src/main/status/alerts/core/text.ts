@@ -1,6 +1,6 @@
 /** A message as plain text. Sizes are UTF-8 bytes, which is never less than a service's count of characters. */
 import { plainReason } from '../../../../shared/model/monitoring/problem-text.ts';
-import { durationOf, durationText, timestampOf } from '../../../../shared/model/time.ts';
+import { timestampOf } from '../../../../shared/model/time.ts';
 import { timeText } from '../../../../shared/spec/message-json.ts';
 import type { AlertItem, AlertMessage } from '../../../../shared/wire/gen/alerts.ts';
 import { isOutage } from './outage.ts';
@@ -19,25 +19,35 @@ export function clip(text: string, maxBytes: number): string {
 const counted = (count: number, noun: string): string[] =>
   count === 0 ? [] : [`${count} ${noun}${count === 1 ? '' : 's'}`];
 
-/** ASCII without users' text, except for the alert's name, which has only letters, digits and `-_.`. */
-export function titleOf(
-  { alert, isRestored }: { readonly alert: string; readonly isRestored?: boolean },
+export type Sender = {
+  /** The alert's name, which has only letters, digits and `-_.`. */
+  readonly alert: string;
+  /** The hostname of the manager that sends. */
+  readonly manager: string;
+  /** The cluster was restored and not resumed, so it may be a test beside the original. */
+  readonly isRestored?: boolean;
+};
+
+/** The title of a message that says nothing about an outage. It is ASCII, without users' text. */
+export function summaryOf(
+  { alert, isRestored }: Sender,
   { type, firing, resolved, omitted }: AlertMessage,
 ): string {
   const start = `Skein alert ${alert}${isRestored === true ? ' (restored cluster)' : ''}`;
   if (type === 'test') return `${start}: test message`;
   if (type === 'heartbeat') return `${start}: heartbeat`;
-  const begun = firing.filter(isOutage).length;
-  const ended = resolved.filter(isOutage).length;
-  const closed = resolved.filter(({ reason }) => reason !== '').length;
   const parts = [
-    ...counted(begun, 'outage'),
-    ...counted(firing.length + omitted - begun, 'new problem'),
-    ...counted(ended - closed, 'outage').map((text) => `${text} over`),
-    ...counted(closed, 'outage').map((text) => `${text} closed`),
-    ...(resolved.length === ended ? [] : [`${resolved.length - ended} resolved`]),
+    ...counted(firing.length + omitted, 'new problem'),
+    ...(resolved.length === 0 ? [] : [`${resolved.length} resolved`]),
   ];
   return `${start}: ${parts.join(', ')}`;
+}
+
+/** The first line of the text. */
+export function titleOf(sender: Sender, message: AlertMessage): string {
+  const fact = message.paragraphs[0]?.lines[0];
+  if (fact === undefined) return summaryOf(sender, message);
+  return sender.isRestored === true ? `(restored cluster) ${fact}` : fact;
 }
 
 export const utcText = (ms: number): string =>
@@ -46,66 +56,57 @@ export const utcText = (ms: number): string =>
 const subjectOf = ({ code, kind, name }: AlertItem): string =>
   `${code}: ${kind === name ? name : `${kind} ${name}`}`;
 
-const withVerb = (addresses: readonly string[], one: string, several: string): string[] =>
-  addresses.length === 0
-    ? []
-    : [`${addresses.join(', ')} ${addresses.length === 1 ? one : several}`];
-
-function siteOf({ kind, name, addresses, dependentAddresses }: AlertItem): string {
-  if (dependentAddresses.length === 0) return `${kind} ${name} (${addresses.join(', ')})`;
-  const down = addresses.filter((each) => !dependentAddresses.includes(each));
-  const groups = [
-    ...withVerb(down, 'is down', 'are down'),
-    ...withVerb(dependentAddresses, 'needs a service that is down', 'need a service that is down'),
-  ];
-  return `${kind} ${name} (${groups.join('; ')})`;
-}
-
 /** How long a resolved problem has lasted. */
 export const secondsOf = ({ sinceMs, endedMs }: AlertItem): number =>
   Math.max(0, Math.round((endedMs - sinceMs) / 1000));
 
 function firingText(item: AlertItem): string {
   const flapping = item.flaps > 0 ? ' (flapping)' : '';
-  const heading = isOutage(item) ? `OUTAGE ${siteOf(item)}` : `PROBLEM ${subjectOf(item)}`;
   return [
-    `${heading}, since ${utcText(item.sinceMs)}${flapping}`,
+    `PROBLEM ${subjectOf(item)}, since ${utcText(item.sinceMs)}${flapping}`,
     ...(item.reason === '' ? [] : [`  ${plainReason(item.reason)}`]),
-    ...(item.next === '' ? [] : [`  Next: ${item.next}`]),
     ...(item.command === '' ? [] : [`  $ ${item.command}`]),
   ].join('\n');
 }
 
-function resolvedText(item: AlertItem): string {
-  const at = utcText(item.endedMs);
-  if (!isOutage(item)) return `RESOLVED ${subjectOf(item)}, at ${at}`;
-  const duration = durationText(durationOf(secondsOf(item) * 1000));
-  const text = `outage of ${siteOf(item)}, at ${at}, after ${duration}`;
-  return item.reason === '' ? `RESOLVED ${text}` : `CLOSED ${text}: ${item.reason}`;
-}
+const resolvedText = (item: AlertItem): string =>
+  isOutage(item) && item.reason !== ''
+    ? `CLOSED ${subjectOf(item)}, at ${utcText(item.endedMs)}: ${item.reason}`
+    : `RESOLVED ${subjectOf(item)}, at ${utcText(item.endedMs)}`;
 
-function ongoingText(item: AlertItem): string {
-  const mayAnswer = item.dependentAddresses.length === item.addresses.length;
-  return `${mayAnswer ? 'ONGOING outage of' : 'STILL DOWN'} ${siteOf(item)}, since ${utcText(item.sinceMs)}`;
-}
+const ongoingText = (item: AlertItem): string =>
+  `ONGOING ${subjectOf(item)}, since ${utcText(item.sinceMs)}`;
 
 const moreText = (count: number): string => `... and ${count} more; run "skein problems"`;
 
 export type TextOptions = {
-  readonly manager: string;
   readonly maxBytes: number;
   readonly escape?: (text: string) => string;
 };
 
-/** As many whole entries as fit, and the number of the others. */
-export function bodyOf(message: AlertMessage, options: TextOptions): string {
-  const { manager, maxBytes, escape = (text) => text } = options;
-  const entries = [
-    ...message.firing.map(firingText),
-    ...message.ongoing.map(ongoingText),
-    ...message.resolved.map(resolvedText),
+/** What follows the title: as many whole entries as fit, and the number of the others. */
+export function bodyOf(sender: Sender, message: AlertMessage, options: TextOptions): string {
+  const { maxBytes, escape = (text) => text } = options;
+  const [first, ...later] = message.paragraphs;
+  const told = new Set(message.paragraphs.flatMap(({ keys }) => keys));
+  const untold = (items: readonly AlertItem[]) => items.filter(({ key }) => !told.has(key));
+  const listed = [
+    ...untold(message.firing).map(firingText),
+    ...untold(message.ongoing).map(ongoingText),
+    ...untold(message.resolved).map(resolvedText),
   ];
-  const footer = escape(`Sent by manager ${clip(manager, 64)}`);
+  const gap = first === undefined ? '' : '\n';
+  const entries = [
+    // Line by line, so that a long note cannot displace the first facts.
+    ...(first?.lines.slice(1) ?? []),
+    ...later.map(({ lines }) => gap + lines.join('\n')),
+    ...listed.map((entry, index) => (index === 0 ? gap + entry : entry)),
+  ];
+  const origin =
+    first === undefined
+      ? ''
+      : ` for the Skein alert ${sender.alert}, at ${utcText(message.createdMs)}`;
+  const footer = escape(`${gap}Sent by manager ${clip(sender.manager, 64)}${origin}`);
   const total = entries.length + message.omitted;
   let room = maxBytes - bytesOf(`${moreText(total)}\n${footer}`);
   const shown = entries.map(escape).filter((entry) => {
@@ -116,4 +117,10 @@ export function bodyOf(message: AlertMessage, options: TextOptions): string {
   });
   const more = shown.length < total ? [moreText(total - shown.length)] : [];
   return [...shown, ...more, footer].join('\n');
+}
+
+export function textOf(sender: Sender, message: AlertMessage, options: TextOptions): string {
+  const { maxBytes, escape = (text) => text } = options;
+  const title = `${escape(titleOf(sender, message))}\n`;
+  return title + bodyOf(sender, message, { maxBytes: maxBytes - bytesOf(title), escape });
 }

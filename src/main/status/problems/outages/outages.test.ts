@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { stackPolicyName } from '../../../../shared/model/data/stack-policy.ts';
 import { withNeeds } from '../../../../shared/model/depends-on.ts';
+import { LABELS } from '../../../../shared/model/labels/table.ts';
 import { sentenceText } from '../../../../shared/model/monitoring/sentence.ts';
 import { ROUTE_LABEL_PREFIX } from '../../../../shared/model/routes/http-routes.ts';
 import { STACK_LABEL } from '../../../../shared/model/stack-names.ts';
@@ -232,7 +233,7 @@ test('[PRB111] the outage of a dead node names it, and the volume that can fail 
   const [outage = assert.fail()] = (await shop.list('shop')).outages;
   assert.equal(
     sentenceText(outage.cause, () => 'TIME'),
-    `${nodeId} has not answered since TIME`,
+    `${nodeId} does not answer`,
   );
   assert.deepEqual([outage.failoverVolumes, outage.operation], [['shop_data'], '']);
   assert.deepEqual(outage.addresses[0]?.needs, ['shop_db']);
@@ -252,7 +253,10 @@ test('[PRB111] a site that only its dead node may run returns with that node', a
   const [{ next } = assert.fail()] = (await shop.list()).outages;
   assert.deepEqual(
     next.map(({ parts }) => sentenceText(parts, String)),
-    [`it returns with ${nodeId}, because no other active node meets the constraints of shop_db`],
+    [
+      'it does not recover by itself: no other active node meets the constraints of shop_db',
+      `to bring it back without losing data, start or restart ${nodeId}`,
+    ],
   );
 });
 
@@ -270,7 +274,7 @@ test('[PRB111] the time of a failover stays when its dead node is written again'
   shop.setNode(nodeId, DOWN, ACTIVE);
   await shop.pass(2000);
   const first = await next();
-  assert.match(first.join(), /fails over at about/);
+  assert.match(first.join(), /recovers by itself at about/);
   await shop.pass(20_000);
   await shop.write((tx) => {
     const node = tx.nodes.get(nodeId) ?? assert.fail();
@@ -291,7 +295,7 @@ test("[ANON17] an outage has an anonymous volume's service and path, and its com
   const [{ next, failoverVolumes } = assert.fail()] = (await shop.list()).outages;
   assert.match(
     next.map(({ parts }) => sentenceText(parts, String)).join(),
-    /^volume shop_db:\/cache waits .* "skein volume failover a{64}"$/,
+    / off for volume shop_db:\/cache,.* "skein volume failover a{64}"$/,
   );
   assert.deepEqual(failoverVolumes, [name]);
 });
@@ -306,8 +310,31 @@ test('[PRB151] a site whose volume stays on a drained node returns with that nod
   const [{ cause, next } = assert.fail()] = (await shop.list()).outages;
   assert.deepEqual(
     [cause, ...next.map(({ parts }) => parts)].map((parts) => sentenceText(parts, String)),
-    [`${nodeId} is drained and has volume shop_data`, `it returns when ${nodeId} is active again`],
+    [
+      `${nodeId} is drained and has volume shop_data`,
+      'it does not recover by itself',
+      `to bring it back without losing data, run "skein node update --availability active ${nodeId}"`,
+    ],
   );
+});
+
+test('[PRB113] a site that waits for a drained worker waits for its patch', async () => {
+  const shop = await Shop.start();
+  const { nodeId } = shop.taskOf('shop_db');
+  await shop.volume({});
+  shop.roomPerNode = 0;
+  await shop.write((tx) => {
+    const { spec, ...node } = tx.nodes.get(nodeId) ?? assert.fail();
+    const annotations = { ...spec.annotations, labels: { [LABELS.patching.key]: 'now' } };
+    tx.nodes.update({ ...node, spec: { ...spec, annotations } });
+  });
+  for (const state of [READY, DOWN]) {
+    shop.setNode(nodeId, state, DRAIN);
+    await shop.pass(30_000);
+    const [{ parts, recovers, next } = assert.fail()] = (await shop.list()).outages;
+    assert.deepEqual([parts.length, recovers], [1, true]);
+    assert.match(sentenceText(next[1]?.parts ?? [], String), /^you need only wait; if the patch /);
+  }
 });
 
 test("[PRB112] expendable stacks are last, and no outage has another stack's reasons", async () => {

@@ -11,7 +11,8 @@ import { Causes } from '../causes.ts';
 import type { StoreContext } from '../context.ts';
 import type { ProblemFeed } from '../feed.ts';
 import type { ProblemSource, SourceReport } from '../source.ts';
-import { type Down, described } from './describe.ts';
+import { described, isOfEndpoints } from './describe.ts';
+import type { Down } from './down.ts';
 import type { Gap, Readiness } from './readiness.ts';
 import type { Site } from './sites.ts';
 
@@ -21,9 +22,6 @@ const CHECKED_TASKS_MAX = 1000;
 /** Whether a service's problem can be the reason why it does not serve. A firewall stops no task. */
 export const isFault = ({ code, kind }: Problem): boolean =>
   kind === 'service' && code !== 'port-blocked' && classOf(code).effect !== 'none';
-
-const isOfEndpoints = ({ code }: Problem): boolean =>
-  classOf(code).effect === 'fails-routes' || code === 'port-closed' || code === 'port-not-served';
 
 type Inputs = {
   readonly readiness: Readiness;
@@ -101,7 +99,8 @@ export class Outages implements ProblemSource {
       const isUnplanned = gap !== undefined && this.#unplanned.has(gap);
       if (!isUnplanned && codes.length === 0) return undefined;
       const operation = isUnplanned ? '' : (gap?.operation?.name ?? '');
-      return { service, sinceMs, operation, cause: causes.ofService(service) };
+      const nodeId = gap?.last?.nodeId ?? '';
+      return { service, sinceMs, operation, nodeId, cause: causes.ofService(service) };
     };
     const hit = readiness.sites(view).flatMap((site) => {
       const down = site.needed.flatMap((service) => downOf(service, site) ?? []);
