@@ -125,8 +125,9 @@ test('[ALR99] a crash loop is down since its first crash, and the advice is to r
   ]);
 });
 
-/** A second site of the stack, which needs no database and runs on n2. */
+/** A second site of the stack, which does not need the database or its node. */
 async function addAdmin(shop: Shop): Promise<void> {
+  shop.fullNodes.add('n1');
   const labels = { ...STACK, [`${ROUTE_LABEL_PREFIX}0`]: 'admin.example.com:80' };
   await shop.deploy('admin', 'v1', { mode: ONE, annotations: { labels } });
   await shop.pass(MINUTE);
@@ -140,7 +141,10 @@ test('[ALR95] [ALR99] [PRB113] each address has its own cause and time, and the 
   shop.time.turns.every(TICK_MS, () => shop.crash('admin'));
   const { died } = await powerCut(shop);
   const headlines = linesOf(shop.messages[1]).filter((line) => line.includes('DOWN'));
-  assert.equal(headlines[0], `shop.example.com is DOWN since ${died}: n1 does not answer.`);
+  assert.equal(
+    headlines[0],
+    `shop.example.com is DOWN since ${died}: n1 does not answer. See below for the outage of admin.example.com.`,
+  );
   assert.match(
     headlines.slice(1).join('\n'),
     new RegExp(`^admin.example.com is STILL DOWN since ${crashed}: admin crashes.*$`),
@@ -161,6 +165,18 @@ test('[ALR99] of two new causes, the one that needs a person is first, and its f
     linesOf(shop.messages[0])[0] ?? '',
     /^admin.example.com is DOWN .* crashes: .* See below for the outage of shop.example.com\.$/,
   );
+});
+
+test('[ALR99] a crash loop that is up when the message is due is not left out of it', async () => {
+  for (let offsetMs = 0; offsetMs < 6000; offsetMs += 1000) {
+    const shop = await Shop.start();
+    await addAdmin(shop);
+    shop.time.turns.every(2000, () => shop.crash('admin'));
+    await shop.pass(2000 + offsetMs);
+    await shop.silence('n1');
+    await shop.pass(MINUTE);
+    assert.match(linesOf(shop.messages[0]).join('\n'), /^admin.example.com is DOWN /m);
+  }
 });
 
 test('[ALR100] a failover reads as a recovery, and the last message has its loss', async () => {
@@ -215,6 +231,7 @@ test('[ALR97] a failure beside a planned stop is sent within a minute', async ()
   const labels = { ...STACK, [`${ROUTE_LABEL_PREFIX}0`]: 'admin.example.com:80' };
   await shop.deploy('admin', 'late', { mode: ONE, annotations: { labels } });
   await shop.pass(25_000);
+  assert.deepEqual(shop.codes, ['not-ready']);
   await shop.silence('n1');
   await shop.pass(45_000);
   assert.deepEqual(shop.alerts, [['node-down n1', 'outage shop']]);

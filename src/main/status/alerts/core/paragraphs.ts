@@ -60,7 +60,7 @@ class Writer {
   }
 
   /** News comes first, and of that the bad news. */
-  paragraphs(): Paragraph[] {
+  paragraphs(): readonly Paragraph[] {
     const { firing, resolved } = this.#message;
     const ended = resolved.filter(isOutage).map((item) => this.#recovery(item));
     const told = new Set(ended.flatMap(({ keys }) => keys));
@@ -74,16 +74,18 @@ class Writer {
       parts: parts.filter((part) => isRecoveredBy(group, part)),
     }));
     const down = parts.filter((part) => !recoveries.some((each) => each.parts.includes(part)));
-    const [news, old] = [down.filter(({ isNews }) => isNews), down.filter(({ isNews }) => !isNews)];
     const moves = recoveries.map((each) => this.#failover(each.group, each.parts, down));
-    return [
-      ...withPointer(news.map((part) => this.#outage(part))),
+    const begun = down.flatMap((part) => (part.isNews ? this.#outage(part) : []));
+    const continued = down.flatMap((part) => (part.isNews ? [] : this.#outage(part)));
+    const all = [
+      ...begun,
       ...moves.filter(({ addresses }) => addresses.length > 0),
       ...ended,
-      ...old.map((part) => this.#outage(part)),
+      ...continued,
       ...moves.filter(({ addresses }) => addresses.length === 0),
       ...this.#otherSymptoms(parts),
     ];
+    return withPointer(all, [...begun, ...continued]);
   }
 
   /** To the minute, with the date unless it is the message's. */
@@ -248,18 +250,20 @@ function asObserved(
 }
 
 /** A reader who sees only the first line must learn that there is more. */
-function withPointer(paragraphs: readonly Paragraph[]): readonly Paragraph[] {
-  const [first, ...rest] = paragraphs;
-  if (first === undefined || rest.length === 0) return paragraphs;
-  const others = rest
-    .flatMap(({ addresses }) => addresses)
-    .filter((name) => !first.addresses.includes(name));
+function withPointer(
+  all: readonly Paragraph[],
+  outages: readonly Paragraph[],
+): readonly Paragraph[] {
+  const [first] = all;
+  const later = outages.filter((each) => each !== first).flatMap(({ addresses }) => addresses);
+  if (first === undefined || later.length === 0) return all;
+  const others = later.filter((name) => !first.addresses.includes(name));
   const pointer =
     others.length === 0
-      ? 'A second cause follows below'
+      ? 'Another cause follows below'
       : `See below for the outage of ${listOf(others)}`;
   const lines = first.lines.with(0, `${first.lines[0]} ${clip(pointer, 200)}.`);
-  return [{ ...first, lines }, ...rest];
+  return all.with(0, { ...first, lines });
 }
 
 export const paragraphsOf = (message: AlertMessage, situation: Situation): AlertParagraph[] =>

@@ -262,7 +262,7 @@ export class Planner {
     this.#windowEndMs ??= nowMs + this.#timing.windowMs;
     for (const { windowMs } of delays)
       this.#windowEndMs = Math.min(this.#windowEndMs, nowMs + windowMs);
-    if (nowMs < this.#windowEndMs) return undefined;
+    if (nowMs < this.#windowEndMs + this.#patienceMs()) return undefined;
     const fresh = failures.filter(({ lastMs }) => lastMs === nowMs);
     const due = this.#dueOf(lasting, fresh, open).filter(({ problem }) => !open.has(problem.key));
     if (due.length + resolved.length + fresh.length === 0) return undefined;
@@ -283,6 +283,18 @@ export class Planner {
       fresh,
     });
     return { kind: 'queue', message: { ...message, paragraphs } };
+  }
+
+  /** The service of a crash loop is up at some moments, at which a message would lack that part of its outage. */
+  #patienceMs(): number {
+    const patienceMs = Math.min(this.#timing.windowMs, URGENT.windowMs);
+    const isIncomplete = this.#failures.all.some(
+      ({ key, lastMs }) =>
+        lastMs < this.#observedMs &&
+        this.#observedMs - lastMs < patienceMs &&
+        this.#outages.some((outage) => outage.key === key),
+    );
+    return isIncomplete ? patienceMs : 0;
   }
 
   /** What has lasted for its delay, and no message represents yet. */

@@ -124,7 +124,7 @@ export function described(
     const { next, ...outlook } =
       nodeId === undefined
         ? serviceOutlook(view, { down, own, cause, stack })
-        : nodeOutlook(view, { nodeId, own, volumes: volumesOf(view, own), problems });
+        : nodeOutlook(view, { nodeId, down, own, volumes: volumesOf(view, own), problems });
     return SiteOutage.create({
       ...common,
       ...factsOf(sites, down, cause),

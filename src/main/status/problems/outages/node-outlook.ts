@@ -71,7 +71,8 @@ function faultOf(node: Node): { readonly state: string; readonly repair: string 
 
 type Subject = {
   readonly nodeId: string;
-  /** The services of the outage's stack, and their volumes. */
+  readonly down: readonly Down[];
+  /** Those of the outage's stack, and their volumes. */
   readonly own: readonly Down[];
   readonly volumes: readonly Volume[];
   readonly problems: readonly Problem[];
@@ -141,7 +142,7 @@ function causeOf(view: View, node: Node, held: readonly Volume[], isPatched: boo
 }
 
 export function nodeOutlook(view: View, subject: Subject): Outlook {
-  const { nodeId, own, volumes, problems } = subject;
+  const { nodeId, down, own, volumes, problems } = subject;
   const node = view.nodes.get(nodeId);
   const held = volumes.filter(({ value }) => value.home?.nodeId === nodeId);
   const host = node === undefined ? (held[0]?.value.home?.hostname ?? '') : nodeName(node);
@@ -189,7 +190,7 @@ export function nodeOutlook(view: View, subject: Subject): Outlook {
           sentence`to lose nothing, ${repair} before then; otherwise you need only wait`,
         );
   }
-  if (!hasData && stuck === undefined && own.every((each) => hasPlace(view, each))) {
+  if (!hasData && stuck === undefined && down.every((each) => hasPlace(view, each))) {
     const moved = sentence`it recovers by itself when its tasks have started on another node`;
     return outlook(true, moved, waitAdvice(own));
   }
