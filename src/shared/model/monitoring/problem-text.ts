@@ -39,14 +39,15 @@ function clausesOf({ addresses, services, since }: SiteOutage): Clause[] {
   return clauses.toSorted((a, b) => Number(b.isOwn) - Number(a.isOwn));
 }
 
+const verb = (names: readonly string[], one: string, several: string): string =>
+  new Set(names).size === 1 ? one : several;
+
 /** Such as `shop.example.com is down since TIME`. An address that only needs a service may still answer (PRB150). */
 export function outageHeadline(
   outage: SiteOutage,
   { down = 'down', namesMax = NAMES_MAX } = {},
 ): SentencePart[] {
   const state = outage.unconfirmed ? `probably ${down}` : down;
-  const verb = (names: readonly string[], one: string, several: string): string =>
-    new Set(names).size === 1 ? one : several;
   return clausesOf(outage).flatMap(({ isOwn, sinceMs, members }, index) => {
     const [names, needs] = [members.map(({ name }) => name), members.flatMap((each) => each.needs)];
     const claim = isOwn

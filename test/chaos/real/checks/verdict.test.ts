@@ -255,23 +255,27 @@ test('no message says that the site is back while it fails', () => {
   passes({ ...seen, alerts: [message(50, '-node-down h1'), message(85, '-unplaced shop_db')] });
 });
 
+const withText = (change: string, ...lines: readonly string[]) => ({
+  steps: [step('power-cut', 'h3')],
+  samples: down(80),
+  alerts: [{ ...message(50, change), text: lines.join('\n') }],
+});
+
 test("an outage's alert begins with what is down, whether it recovers, and advice that loses nothing", () => {
-  const seen = (change: string, ...lines: readonly string[]) => ({
-    steps: [step('power-cut', 'h3')],
-    samples: down(80),
-    alerts: [{ ...message(50, change), text: lines.join('\n') }],
-  });
   const first = 'shop.test is DOWN since 19:03 UTC: h3 does not answer.';
   const second = 'It does not recover by itself.';
   const failover = 'Run "skein volume failover shop_pgdata".';
-  passes(seen('+outage shop', first, second, 'Start h3.', failover));
-  fails(seen('+outage shop', 'Skein alert team: 1 outage', first), /does not begin with/);
-  fails(seen('+outage shop', first, 'Start h3.'), /whether it recovers/);
-  fails(seen('+outage shop', first, second, failover), /advises a loss/);
+  passes(withText('+outage shop', first, second, 'Start h3.', failover));
+  fails(withText('+outage shop', 'Skein alert team: 1 outage', first), /does not begin with/);
+  fails(withText('+outage shop', first, 'Start h3.'), /whether it recovers/);
+  fails(withText('+outage shop', first, second, failover), /advises a loss/);
   const loss = 'The writes from 19:01 UTC until the outage are lost.';
-  passes(seen('+failed-over shop_pgdata', 'shop.test is RECOVERING by itself', loss));
-  fails(seen('+failed-over shop_pgdata', 'shop.test is RECOVERING by itself'), /has lost/);
-  fails(seen('+failed-over shop_pgdata', 'Skein alert team: 3 new problems', loss), /a problem/);
+  passes(withText('+failed-over shop_pgdata', 'shop.test is RECOVERING by itself', loss));
+  fails(withText('+failed-over shop_pgdata', 'shop.test is RECOVERING by itself'), /has lost/);
+  fails(
+    withText('+failed-over shop_pgdata', 'Skein alert team: 3 new problems', loss),
+    /a problem/,
+  );
 });
 
 test('a step that nobody noticed, and that healed within the delay, sends nothing', () => {

@@ -4,7 +4,7 @@ import { ROUTE_LABEL_PREFIX } from '../../../../shared/model/routes/http-routes.
 import { durationOf, timestampOf } from '../../../../shared/model/time.ts';
 import { STACK_LABEL } from '../../../../shared/model/stack-names.ts';
 import { type AlertMessage, StoredAlert } from '../../../../shared/wire/gen/alerts.ts';
-import { Problem } from '../../../../shared/wire/gen/problems.ts';
+import type { Problem } from '../../../../shared/wire/gen/problems.ts';
 import { StoredRelease } from '../../../../shared/wire/gen/releases.ts';
 import { NodeSpecAvailability, type ServiceSpec } from '../../../../shared/wire/gen/specs.ts';
 import {
