@@ -20,6 +20,7 @@ export const SLOW_FILES: ReadonlySet<string> = new Set([
   'src/main/commands/stack/leader-change.test.ts',
   'src/main/commands/volumes.test.ts',
   'src/main/orchestration/agent/agent.test.ts',
+  'src/main/orchestration/agent/restarted-manager.test.ts',
   'src/main/orchestration/agent/with-dispatcher.test.ts',
   'src/main/orchestration/control/fuzz.test.ts',
   'src/main/orchestration/dispatcher/sessions.test.ts',

@@ -13,7 +13,7 @@ function setUp(afterCalls = (run: () => void): void => run()) {
   let wake: { readonly atMs: number; readonly run: () => void } | undefined;
   const sockets: Socket[] = [];
   const begun: number[] = [];
-  const handshakes = new HandshakeQueue(
+  const handshakes = new HandshakeQueue<Socket>(
     (socket) => begun.push(sockets.indexOf(socket)),
     afterCalls,
     {

@@ -20,7 +20,6 @@
  * An address with many unauthenticated connections waits behind all others. It still gets every handshake that they
  * leave, because thousands of nodes may share one address.
  */
-import type { Socket } from 'node:net';
 
 export const HANDSHAKES = {
   /** Handshakes that begin in one turn. */
@@ -44,7 +43,10 @@ export const HANDSHAKES = {
   perMemberMs: 250,
 } as const;
 
-type QueuedSocket = { readonly socket: Socket; readonly atMs: number };
+/** What the queue needs of a socket. */
+type Closable = { readonly destroyed: boolean; destroy(): unknown };
+
+type Queued<Socket> = { readonly socket: Socket; readonly atMs: number };
 
 /** The event loop and its clock; `after` returns a cancel function. */
 type Turns = {
@@ -62,13 +64,13 @@ const REAL: Turns = {
   },
 };
 
-export class HandshakeQueue {
+export class HandshakeQueue<Socket extends Closable> {
   readonly #begin: (socket: Socket) => void;
   readonly #afterCalls: (run: () => void) => void;
   readonly #turns: Turns;
   /** From addresses with few connections, and with many. Oldest first. */
-  #ofFew: QueuedSocket[] = [];
-  #ofMany: QueuedSocket[] = [];
+  #ofFew: Queued<Socket>[] = [];
+  #ofMany: Queued<Socket>[] = [];
   /** Handshakes in progress and their start times, oldest first. */
   readonly #underWay = new Map<Socket, number>();
   #turnIsBooked = false;
@@ -218,7 +220,7 @@ export class HandshakeQueue {
   }
 
   /** Also forgets the connections that the listener has closed for lack of memory. */
-  #withoutStale(queue: readonly QueuedSocket[]): QueuedSocket[] {
+  #withoutStale(queue: readonly Queued<Socket>[]): Queued<Socket>[] {
     const nowMs = this.#turns.nowMs();
     for (const { socket, atMs } of queue) {
       if (atMs >= nowMs - HANDSHAKES.waitMaxMs) break;

@@ -177,7 +177,7 @@ class TlsListener {
   readonly #anonymous: MeteredConnections | undefined;
   readonly #net: net.Server;
   readonly #tls: tls.Server;
-  readonly #handshakes: HandshakeQueue;
+  readonly #handshakes: HandshakeQueue<net.Socket>;
   /** TCP sockets in a handshake. */
   readonly #handshaking = new Set<net.Socket>();
   /** The TLS sockets handed to gRPC. */

@@ -131,6 +131,7 @@ export class Agent {
     const { env, log, remotes, joinAddress, isUrgent } = this.#options;
     const { signal } = this.#stop;
     while (!signal.aborted) {
+      const fromMs = performance.now();
       try {
         await this.#runSession();
       } catch (error) {
@@ -140,7 +141,7 @@ export class Agent {
       if (isUrgent?.() === true) this.#backoff.windowMs = 0;
       const addresses = new Set(remotes.peers().map(({ addr }) => addr));
       if (joinAddress !== undefined) addresses.add(joinAddress);
-      const delayMs = this.#backoff.next(env.randBelow, addresses.size);
+      const delayMs = this.#backoff.next(env.randBelow, addresses.size, performance.now() - fromMs);
       await sleep(delayMs, undefined, { signal }).catch(() => undefined);
     }
   }

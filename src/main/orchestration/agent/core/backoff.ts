@@ -10,6 +10,7 @@ export class Backoff {
   #windowMs = 0;
   /** Since the last success. The first is the end of the session. */
   #failures = 0;
+  #sinceFirstTurnMs = 0;
 
   /** The time over which the cluster's nodes spread their attempts; 0 for none. */
   get windowMs(): number {
@@ -20,13 +21,25 @@ export class Backoff {
     this.#windowMs = Math.min(ms, BACKOFF.windowMaxMs);
   }
 
-  /** The delay after a failure. In each of its turns the node tries all `managers`. */
-  next(randBelow: (limit: number) => number, managers = 1): number {
+  /**
+   * The delay after a failure. In each of its turns the node tries all `managers`.
+   *
+   * The turns are one window apart, however long the attempts take. Otherwise the nodes that a busy manager has kept
+   * waiting would come back in waves, with an idle manager between them.
+   *
+   * @param attemptMs how long the failed attempt has taken
+   */
+  next(randBelow: (limit: number) => number, managers = 1, attemptMs = 0): number {
     const attempts = this.#failures++;
     const backoffMs = this.#backOff(randBelow);
-    if (this.#windowMs === 0 || attempts % Math.max(1, managers) !== 0) return backoffMs;
-    // Waiting for whole windows keeps the nodes evenly spread, however long the outage lasts.
-    return attempts === 0 ? randBelow(this.#windowMs) : Math.max(this.#windowMs, backoffMs);
+    const windowMs = this.#windowMs;
+    if (windowMs === 0) return backoffMs;
+    if (attempts === 0) return randBelow(windowMs);
+    const elapsedMs = this.#sinceFirstTurnMs + attemptMs;
+    const hasTriedAll = attempts % Math.max(1, managers) === 0;
+    const delayMs = Math.max(backoffMs, hasTriedAll ? windowMs - (elapsedMs % windowMs) : 0);
+    this.#sinceFirstTurnMs = elapsedMs + delayMs;
+    return delayMs;
   }
 
   #backOff(randBelow: (limit: number) => number): number {
@@ -47,5 +60,6 @@ export class Backoff {
   reset(): void {
     this.#boundMs = 0;
     this.#failures = 0;
+    this.#sinceFirstTurnMs = 0;
   }
 }

@@ -22,11 +22,20 @@ test('[AGT1] delays grow to eight seconds and start over after a success', () =>
   assert.equal(backoff.next(most), 99);
 });
 
-test('[AGT18] a node tries every manager in its turn, and then waits for a whole window', () => {
+test('[AGT18] a node tries every manager in its turn, and its turns are one window apart', () => {
   const backoff = new Backoff();
   backoff.windowMs = 10_000;
-  const delays = Array.from({ length: 5 }, () => backoff.next((limit) => limit / 2, 3));
-  assert.deepEqual(delays, [5000, 150, 350, 10_000, 1550]);
+  const delays = Array.from({ length: 5 }, () => backoff.next((limit) => limit / 2, 3, 1000));
+  assert.deepEqual(delays, [5000, 150, 350, 10_000 - 3 * 1000 - 150 - 350, 1550]);
+});
+
+test('[AGT18] a node keeps its turn after a long attempt or backoff, and takes a new one after a session', () => {
+  const backoff = new Backoff();
+  backoff.windowMs = 10_000;
+  const after = (attemptMs: number): number => backoff.next((limit) => limit / 2, 1, attemptMs);
+  assert.deepEqual([60_000, 0, 12_000, 9900, 350].map(after), [5000, 10_000, 8000, 750, 9000]);
+  backoff.reset();
+  assert.deepEqual([60_000, 4000].map(after), [5000, 6000]);
 });
 
 test('[AGT2] a manager that failed is seldom chosen, but can be when it is alone', () => {
