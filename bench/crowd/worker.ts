@@ -200,6 +200,7 @@ export class CrowdWorker {
     const { signal } = this.#stop;
     let session: { readonly ended: Promise<never> } | undefined = first;
     while (!signal.aborted) {
+      const fromMs = clockMs();
       try {
         session ??= await this.#open();
         await session.ended;
@@ -212,7 +213,7 @@ export class CrowdWorker {
         }
       }
       session = undefined;
-      const delayMs = this.#backoff.next(realEnv.randBelow, managers.length);
+      const delayMs = this.#backoff.next(realEnv.randBelow, managers.length, clockMs() - fromMs);
       await sleep(delayMs, undefined, { signal }).catch(() => undefined);
     }
   }
