@@ -1,6 +1,6 @@
 /**
- * A service starts on real `skein worker` processes, so their lanes, task threads and databases are measured too.
- * Only the containers are simulated.
+ * Measures the start of a service on real `skein worker` processes, including their threads and
+ * task databases. Only the containers are simulated.
  *
  *     npm run bench -- workers
  *     npm run bench -- workers --rows starts -- --base e8c1636a

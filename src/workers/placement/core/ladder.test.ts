@@ -71,7 +71,7 @@ test('[PL51] a node that moves to a later position during iteration is visited a
   );
 });
 
-test('[PL51] iteration yields only the nodes in the requested free-resource buckets', () => {
+test('[PL51] iteration yields only the nodes whose free resources are in the requested range', () => {
   const ladder = new Ladder();
   [3, 40, 63].forEach((room, node) => ladder.file(node, 0, room));
   const place = newCursor();

@@ -27,7 +27,7 @@ test('[PL51] task specs that differ only in reservations and host ports share on
   assert.notEqual(pools.get(small), pools.get(other));
 });
 
-test('[PL52] a task spec whose searches often visit full nodes gets a cached node set that omits them', () => {
+test('[PL52] if placing a task spec often meets full nodes, the scheduler caches a set of nodes without them', () => {
   const nodes = table(4, (node) => (node === 3 ? 1e9 : 100));
   const pools = new Pools(nodes);
   const asking = compileProfile(profile({ nanoCpus: 200 }));

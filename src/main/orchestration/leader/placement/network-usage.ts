@@ -137,7 +137,8 @@ export class NetworkUsage {
     const checksKind = this.#hasBothKinds && !isSplit;
     const checksEncryption = network.isEncrypted && this.#byKind['plain-worker'].size > 0;
     if (!checksKind && !checksEncryption) return NO_LIMITS;
-    // Ending tasks keep the network where it is while all of its tasks are replaced at once.
+    // While all of a network's tasks are being replaced, those that are still stopping decide which
+    // nodes may get the new ones.
     const users =
       active.size > 0 ? this.#known(active) : this.#known(ending).filter(({ isDown }) => !isDown);
     return [

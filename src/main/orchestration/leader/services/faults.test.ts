@@ -463,7 +463,7 @@ test('[SVC10] a new leader observes the update delay even if the updated node wa
   }
 });
 
-test('[SVC115] a failure in a slot that never ran another version does not fail the update', async () => {
+test('[SVC115] when a service returns to its earlier spec, a crash in a slot that had kept that spec does not fail the update', async () => {
   const slowly = { parallelism: 1, delay: durationOf(60_000) };
   const spec = { ...replicas(2), ...restart(ANY, 0), update: slowly };
   const fleet = await running('a', spec);
@@ -522,7 +522,7 @@ test('[SVC16] a paused node keeps its old task if the update order changes while
   assert.deepEqual([fleet.running('a'), fleet.running('b')], [0, 1], fleet.print());
 });
 
-test('[SVC2] the restart delay still applies when a returning node reports one more failed attempt', async () => {
+test('[SVC2] the restart delay still applies when a node reconnects and reports that its task has failed again', async () => {
   const fleet = await running('a', { ...replicas(1), ...restart(ANY, 60_000, 1) }, 2);
   const [first = ''] = fleet.wanted;
   const nodeId = fleet.store.view((view) => view.tasks.get(first)?.nodeId ?? '');
@@ -677,7 +677,7 @@ test('[SVC117] an update succeeds if its new task exits with 0 and the old task 
   assert.equal(fleet.service?.updateStatus?.message, 'update completed', fleet.print());
 });
 
-test('[SVC10] a new leader knows that a task failed before it was healthy', async () => {
+test('[SVC10] a new leader still knows that a failed task had never become healthy', async () => {
   const update = { parallelism: 1, delay: durationOf(60_000), failureAction: CONTINUE };
   const spec = { ...replicas(2), ...restart(NONE), update };
   const fleet = await running('a', spec);

@@ -68,7 +68,7 @@ test("[LIVE12] a service's only task is kept when its down node returns, but is 
   assert.deepEqual([fleet.created, fleet.running()], [2, 1]);
 });
 
-test('[LIVE12] a task on a down node is replaced although its container runs, unless it is the only replica of a stop-first Compose service on a working disk', async () => {
+test('[LIVE12] a container that outlives its node does not delay its replacement if the service has replicas, starts first or has Swarm defaults, or if the disk has failed', async () => {
   const cases: readonly (readonly [string, Init<ServiceSpec>, number])[] = [
     [HUNG, { update: { order: UpdateConfigUpdateOrder.START_FIRST } }, 1],
     [HUNG, { mode: { case: 'replicated', value: { replicas: 2n } } }, 2],

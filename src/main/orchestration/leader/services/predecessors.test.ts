@@ -222,7 +222,7 @@ test('[SVC70] an update that is start-first by default stops the old task first 
   assert.deepEqual([fleet.wanted, fleet.running('next')], [[next], 1]);
 });
 
-test('[SVC70] an update that is start-first by default keeps the old task if stopping it would not make the new task fit', async () => {
+test('[SVC70] an update that is start-first by default keeps the old task if the new task would not fit even without it', async () => {
   const fleet = await running(API);
   const [old] = fleet.wanted;
   fleet.roomPerNode = 1;
@@ -346,7 +346,7 @@ test("[SVC93] a new version waits until it listens on the service's known ports,
   }
 });
 
-test('[SVC93] the answer to a port query is used even if its task has ended meanwhile', async () => {
+test('[SVC93] the leader learns which ports a task listened on even if the task ends before its node answers', async () => {
   const { promise, resolve } = Promise.withResolvers<InspectPortsResponse>();
   const answers = [promise];
   const fleet = await running(() => answers.pop());
@@ -435,7 +435,7 @@ test('[SVC124] a drain of a stop-first service keeps one replica running, and ne
   }
 });
 
-test('[SVC124] a drain stops the last replica if the other replicas find no node', async () => {
+test('[SVC124] a drain stops the replica that it kept running if the replacements of the others find no node', async () => {
   const { fleet } = await draining(CACHE, { ...PULLED, mode: replicated(2n) }, false);
   assert.equal(fleet.running(), 0, fleet.print());
 });

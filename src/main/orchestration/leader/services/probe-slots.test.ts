@@ -43,7 +43,7 @@ test('[SVC24] while the first ten slots fail to prepare, the others retry once a
 });
 
 for (const leader of ['the same', 'a new']) {
-  test(`[SVC24] all slots retry at once when one of the first ten starts, under ${leader} leader`, async () => {
+  test(`[SVC24] all slots retry at once when a task starts in one of the first ten slots, under ${leader} leader`, async () => {
     const fleet = await failing();
     if (leader === 'a new') fleet.begin();
     fleet.rejects = ({ slot }) => slot < 10;
@@ -62,7 +62,7 @@ test('[SVC24] an update to a working image does not wait for the backoff of the 
   assert.equal(fleet.running('there'), REPLICAS);
 });
 
-test('[SVC24] all slots keep the normal backoff if one of the first ten runs, the service is small, or max_attempts is set', async () => {
+test('[SVC24] retries are not slowed to once a minute if one of the first ten slots has a running task, the service is small, or max_attempts is set', async () => {
   const fleets = [
     await failing(LARGE, ({ slot }) => slot !== 7),
     await failing({ mode: replicated(100n) }),

@@ -97,7 +97,7 @@ test('[LIVE9] a task on a lost node is kept even if its slot has a newer task th
   assert.deepEqual(desired(w), [RUNNING, SHUTDOWN]);
 });
 
-test('[LIVE9] a task on a lost node is kept if its replacement was assigned to that same node while it was briefly back', async () => {
+test('[LIVE9] a task on a lost node is kept if the node was briefly back, and got the replacement of that task', async () => {
   using w = await givenUp(NODE_MESSAGE.lost);
   const [kept] = w.running();
   const next = w.tasks().find((task) => task.id !== kept?.id) ?? assert.fail();

@@ -323,7 +323,7 @@ test('[SVC127] an earlier completed task with the same spec does not satisfy a d
   }
 });
 
-test('[SVC127] a dependency that is changed back to a spec that had completed counts as completed once the task of the version in between has ended', async () => {
+test('[SVC127] after a completed dependency is changed from spec A to B and back, it counts as completed once the task of B has ended', async () => {
   for (const order of [STOP_FIRST, START_FIRST]) {
     for (const between of ['reject', 'crash 100', 'late 900000']) {
       const fleet = new Fleet();
