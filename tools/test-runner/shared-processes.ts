@@ -5,7 +5,7 @@ import { pathToFileURL } from 'node:url';
 import { ROOT } from './stages.ts';
 
 /** A file that reads or changes the state of its process, such as variables, memory or timers, gets its own. */
-const USES_PROCESS = /\b(?:process|performance|mock)\.\w|\bglobalThis\b/;
+const USES_PROCESS = /\b(?:process|performance|mock)\.\w|\b(?:globalThis|virtualTime)\b/;
 
 const SUFFIX = '.shared.mjs';
 

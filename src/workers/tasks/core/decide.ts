@@ -70,7 +70,7 @@ export function isLocal(action: Action): action is Exclude<Action, Operation> {
  * The status after an action; the very same object when nothing changed.
  *
  * After `cancelled` and `temporary` the state stays, and the action is due again (the latter after
- * `RETRY_AFTER_MS`).
+ * `RETRY_AFTER_MS`, unless a start has only reported its container).
  */
 export function observe(
   status: TaskStatus,

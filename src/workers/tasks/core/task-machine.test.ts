@@ -88,6 +88,19 @@ test('[TSK7] a temporary error is tried again after a second, and a cancelled op
   }
 });
 
+test('[TSK7] a start that has only reported its container continues at once, but cannot spin', () => {
+  const task = machine(S.RUNNING, S.STARTING);
+  task.begin(1);
+  const launched = { ...NOTHING_ATTACHED, container: { containerId: 'c1', pid: 7, exitCode: 0 } };
+  const pauses = ['', '', 'busy'].map((text) => {
+    const retry = task.finished({ kind: 'temporary', text }, launched, 1).at(-1);
+    assert.ok(retry?.do === 'retry');
+    assert.deepEqual(words(task.retryDue(retry.ticket, 2)), ['start']);
+    return retry.afterMs;
+  });
+  assert.deepEqual(pauses, [0, RETRY_AFTER_MS, RETRY_AFTER_MS]);
+});
+
 test('[TSK7] an assignment overtakes a retry', () => {
   const task = machine(S.RUNNING, S.PREPARING);
   task.begin(1);
