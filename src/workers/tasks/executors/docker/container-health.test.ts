@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { MockEngine } from '../../../../../test/support/mock-engine.ts';
 import { engineClient } from '../../../../shared/host/docker/client.ts';
+import { virtualTime } from '../../../../../test/support/virtual-time.ts';
 import { ContainerHealth } from './container-health.ts';
 import { EngineEvents } from './events.ts';
 
@@ -173,6 +174,24 @@ test('[DOC121] [DOC176] early checks begin when the container listens, and their
   assert.equal(judge('unhealthy'), 'healthy', 'a pause');
   for (const other of [ofSwarm, onTrial, frequent])
     assert.equal(other.judge('starting'), 'starting');
+});
+
+test("[DOC176] a trial lasts until Docker's own check passes, however long the task has listened", async (t) => {
+  const pass = virtualTime(t);
+  const checks = { onTrial: 0, other: 0 };
+  const found = { ...NEW, intervalS: 30, seen: 'starting' };
+  const onTrial = await open(t, { ...found, isTrial: true }, () => ((checks.onTrial += 1), 0));
+  for (let second = 1; second < 30; second += 1) {
+    // A check that the trial had begun by now would end before this task's.
+    const other = await open(t, found, () => ((checks.other += 1), 0));
+    const passed = other.health.changed();
+    await pass(100);
+    await passed;
+    await pass(900);
+    assert.deepEqual([checks.onTrial, checks.other], [0, second], `after ${second} s`);
+    assert.equal(onTrial.judge('starting'), 'starting');
+  }
+  assert.equal(onTrial.judge('healthy'), 'healthy');
 });
 
 test('[DOC121] [DOC176] an interval above the start timeout delays no good task, and passes no bad one', async (t) => {
