@@ -6,6 +6,8 @@ import {
   successionOf,
   TRIAL_LABEL,
 } from '../../../../shared/model/services/succession.ts';
+import { updatedService } from '../../../../shared/model/services/updated-service.ts';
+import { specAfterScale } from '../../../../shared/rpc/operator-changes.ts';
 import { InspectPortsResponse } from '../../../../shared/wire/gen/routes.ts';
 import {
   type ContainerSpec,
@@ -496,6 +498,44 @@ test('[DOC176] a new version that would pass only an early health check replaces
   await fleet.pass(20_000);
   assert.equal(fleet.service?.updateStatus?.state, ROLLBACK_COMPLETED, fleet.print());
   assert.deepEqual(new Set(fleet.wanted), new Set(old));
+});
+
+test('[DOC176] replicas that an update adds serve only after a trial, and so do their replacements', async () => {
+  const update = { parallelism: 1, order: START_FIRST };
+  for (const isScaledLater of [false, true]) {
+    const fleet = await running(API, { update });
+    const old = fleet.wanted;
+    fleet.startMs = (row) => (isOnTrial(row.label(TRIAL_LABEL)) ? 900_000 : 1000);
+    const added = (): string[] =>
+      fleet.store.head((view) => fleet.wanted.filter((id) => view.tasks.get(id)?.slot !== 1));
+    const assertOnlyOldServes = async (when: string): Promise<void> => {
+      await fleet.pass(20_000);
+      assert.deepEqual(
+        [fleet.running('good'), fleet.running('late 0'), added().length],
+        [1, 0, 2],
+        `${when}\n${fleet.print()}`,
+      );
+    };
+    await deploy(fleet, 'late 0', { update, mode: replicated(isScaledLater ? 1n : 3n) });
+    const stored = fleet.service ?? assert.fail();
+    const scaled = updatedService(stored, specAfterScale(stored.spec, 3), stored.meta.version);
+    if (isScaledLater) void fleet.store.update((tx) => tx.services.update(scaled));
+    await assertOnlyOldServes('at first');
+    fleet.begin();
+    for (const id of added()) fleet.endTask(id, TaskState.FAILED);
+    await assertOnlyOldServes('after a restart');
+    for (const id of fleet.wanted) if (!old.includes(id)) fleet.endTask(id, TaskState.FAILED);
+    await assertOnlyOldServes('after the update has failed');
+    assert.equal(fleet.service?.updateStatus?.state, PAUSED);
+  }
+});
+
+test('[DOC176] replicas that are added to a version that serves have no trial', async () => {
+  const fleet = await running(API);
+  await deploy(fleet, 'next', { mode: replicated(2n) });
+  assert.deepEqual([fleet.running('next'), trialsIn(fleet)], [2, ['true', 'true']]);
+  await deploy(fleet, 'next', { mode: replicated(3n) });
+  assert.deepEqual(trialsIn(fleet), ['true', 'true', undefined]);
 });
 
 test('[DOC176] if an update continues after a failure, its next tasks get no early health checks', async () => {
