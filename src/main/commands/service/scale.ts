@@ -54,7 +54,7 @@ export class ServiceScaleCommand extends ClientCommand {
         });
         const { name } = wanted.annotations;
         this.print(`${name} scaled to ${replicas}`);
-        waited.push({ id, name });
+        waited.push({ id, name, isScaled: true });
       }
       if (flags.detach) return;
       const progress = progressOn(this.terminal, flags.quiet);

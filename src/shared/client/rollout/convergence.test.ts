@@ -663,6 +663,29 @@ describe('[RLS98] the hold of a service with Compose’s defaults', () => {
     assert.equal(endMs([updated(two)], { acceptsRollback: true }), 2000);
   });
 
+  test('is skipped for no replicas, once no task is left', () => {
+    const none = { spec: { ...spec, mode: { ...spec.mode, value: { replicas: 0n } } } };
+    const stopping = { id: 'a', state: RUNNING, desired: TaskState.REMOVE };
+    assert.equal(endMs([check([], none)], { releaseWait: 'last' }), 0);
+    assert.equal(endMs([check([stopping], none)]), 2000);
+    // The leader may not have created the tasks of a global service yet.
+    const global = { ...spec, mode: { case: 'global', value: {} } } as const;
+    assert.equal(endMs([check([], { spec: global, desiredTasks: 0 })]), 2000);
+  });
+
+  test('is shorter for scaling, if a task has been stable and none has failed', () => {
+    const scaledAt = (ms: number, seen = updated(two)): Observation[] => {
+      const meta = { ...seen.service.meta, updatedAt: timestampOf(ms) };
+      return [{ ...seen, service: { ...seen.service, meta } }];
+    };
+    const scaled = { isScaled: true };
+    assert.equal(endMs(scaledAt(2000), scaled), 1000);
+    assert.equal(endMs(scaledAt(1999), scaled), 2000);
+    assert.equal(endMs(scaledAt(2000, updated([...two, failed('x')])), scaled), 2000);
+    assert.equal(endMs(scaledAt(2000, check(two)), scaled), 2000);
+    assert.equal(endMs(scaledAt(2000)), 2000);
+  });
+
   test('[RLS99] the tasks of a rollback do not run the change', () => {
     const seen = [updating(two), updating(starting), check(two, { update: ROLLBACK_STARTED })];
     assert.deepEqual(
