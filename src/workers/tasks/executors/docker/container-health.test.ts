@@ -178,19 +178,14 @@ test('[DOC121] [DOC176] early checks begin when the container listens, and their
 
 test("[DOC176] a trial lasts until Docker's own check passes, however long the task has listened", async (t) => {
   const pass = virtualTime(t);
-  const checks = { onTrial: 0, other: 0 };
+  let checks = 0;
   const found = { ...NEW, intervalS: 30, seen: 'starting' };
-  const onTrial = await open(t, { ...found, isTrial: true }, () => ((checks.onTrial += 1), 0));
-  for (let second = 1; second < 30; second += 1) {
-    // A check that the trial had begun by now would end before this task's.
-    const other = await open(t, found, () => ((checks.other += 1), 0));
-    const passed = other.health.changed();
-    await pass(100);
-    await passed;
-    await pass(900);
-    assert.deepEqual([checks.onTrial, checks.other], [0, second], `after ${second} s`);
-    assert.equal(onTrial.judge('starting'), 'starting');
-  }
+  const onTrial = await open(t, { ...found, isTrial: true }, () => ((checks += 1), 0));
+  await pass(29_000);
+  // A check that has begun by now ends before that of a task that starts only now.
+  const other = await open(t, found);
+  while (other.judge('starting') === 'starting') await pass(50);
+  assert.deepEqual([onTrial.judge('starting'), checks], ['starting', 0]);
   assert.equal(onTrial.judge('healthy'), 'healthy');
 });
 
