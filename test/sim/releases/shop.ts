@@ -94,6 +94,8 @@ export class Shop {
   readonly listed = new Set<string>();
   /** The code of their problem. */
   listedAs = 'crashing';
+  /** Their state. */
+  listedState = 'degraded';
   /** What the backup target lists. Without it, reading the target fails the test. */
   target: ListBackupsResponse | undefined;
   readonly #context;
@@ -260,7 +262,7 @@ export class Shop {
     const conditions = Array.from(this.listed, (name) =>
       ServiceCondition.create({
         serviceId: this.nodes.service(name)?.id,
-        state: 'degraded',
+        state: this.listedState,
         ready: 1,
         causes: [{ code: this.listedAs }],
       }),
