@@ -149,17 +149,15 @@ export type FromTasks =
   | { readonly t: 'removed'; readonly ids: readonly string[] }
   /** A `docker.swarmkit.v1.NodeDescription`; or why there is none. */
   | { readonly t: 'described'; readonly description: Uint8Array; readonly error: string }
-  /** `docker.swarmkit.v1.LogMessage`s. */
-  | {
-      readonly t: 'logRecords';
-      readonly subscription: number;
-      readonly records: readonly Uint8Array[];
-    }
+  /** A `docker.swarmkit.v1.PublishLogsMessage` with at least one line. */
+  | { readonly t: 'logBatch'; readonly subscription: number; readonly batch: Uint8Array }
   /** All readers of a subscription have ended; `errors` are from those that failed. */
   | { readonly t: 'logsEnd'; readonly subscription: number; readonly errors: readonly string[] };
 
 /** Log bytes that a thread may send of a subscription before it gets credit. */
 export const LOG_CREDIT_BYTES = 1 << 18;
+/** The size of a full `logBatch`. For a slow reader, a manager holds a few of each node. */
+export const LOG_BATCH_BYTES = 32 << 10;
 
 /** The thread, from 0, that a task belongs to. */
 export function threadOf(taskId: string, threads: number): number {

@@ -1,19 +1,20 @@
 /** Converts a record of a task's output to its wire format (SPEC.md, rule LGS6). */
-import { LogMessage, LogStream } from '../../shared/wire/gen/logbroker.ts';
+import { type LogMessage, LogStream } from '../../shared/wire/gen/logbroker.ts';
 import type { LogRecord } from '../../shared/host/tasks/output.ts';
 
 const LINE_END = 0x0a;
 
 /** Includes the line end, if any: a Docker manager prints the data unchanged, and would join the lines. */
 export function logMessage(context: LogMessage['context'], record: LogRecord): LogMessage {
-  const ended = record.goesOn === true ? [] : [LINE_END];
-  const data = new Uint8Array(record.data.length + ended.length);
+  const { length } = record.data;
+  const data = Buffer.allocUnsafe(record.goesOn === true ? length : length + 1);
   data.set(record.data);
-  data.set(ended, record.data.length);
-  return LogMessage.create({
+  if (data.length > length) data[length] = LINE_END;
+  return {
     context,
     timestamp: record.timestamp,
     stream: record.stream === 'stdout' ? LogStream.LOG_STREAM_STDOUT : LogStream.LOG_STREAM_STDERR,
     data,
-  });
+    attrs: [],
+  };
 }

@@ -4,12 +4,14 @@
  * Flow control is credit-based: readers wait until the main thread has granted more bytes, so a slow log client
  * never delays statuses on the same lane.
  */
-import { LOG_CREDIT_BYTES, type FromTasks } from '../../shared/lanes/tasks.ts';
+import { Batcher } from '../../shared/kit/batcher.ts';
+import { LOG_BATCH_BYTES, LOG_CREDIT_BYTES, type FromTasks } from '../../shared/lanes/tasks.ts';
 import { millisOf } from '../../shared/model/time.ts';
 import {
-  LogMessage,
+  type LogMessage,
   LogStream,
   type LogSubscriptionOptions,
+  PublishLogsMessage,
   SubscriptionMessage,
 } from '../../shared/wire/gen/logbroker.ts';
 import { FatalError } from '../../shared/host/tasks/errors.ts';
@@ -23,6 +25,9 @@ export type LoggedTask = {
   readonly serviceId: string;
   readonly controller: Pick<Controller, 'logs'>;
 };
+
+/** About the size of an encoded line without its data: three IDs, a time, and their tags. */
+const LINE_OVERHEAD_BYTES = 112;
 
 type Send = (message: FromTasks) => void;
 
@@ -80,8 +85,10 @@ class Subscription {
   readonly #parts: SubscriptionParts;
   readonly #abort = new AbortController();
   readonly #errors: string[] = [];
+  readonly #batcher = new Batcher<LogMessage>(LOG_BATCH_BYTES, (lines) => this.#send(lines));
   #creditBytes = LOG_CREDIT_BYTES;
-  #waiting: (() => void)[] = [];
+  /** Resumes the batch that waits for credit. */
+  #wake = (): void => undefined;
   #readers = 0;
 
   constructor(parts: SubscriptionParts) {
@@ -122,6 +129,7 @@ class Subscription {
   #read(task: LoggedTask): void {
     this.#readers += 1;
     this.#pump(task)
+      .finally(() => this.#batcher.flush())
       .catch((error: unknown) => {
         if (this.#abort.signal.aborted) return;
         const text = error instanceof Error ? error.message : String(error);
@@ -134,26 +142,24 @@ class Subscription {
   }
 
   async #pump(task: LoggedTask): Promise<void> {
-    const { id, nodeId, send, message } = this.#parts;
+    const { nodeId, message } = this.#parts;
     const context = { serviceId: task.serviceId, nodeId, taskId: task.taskId };
     const records = task.controller.logs(logOptions(message.options), this.#abort.signal);
     for await (const record of records) {
-      const bytes = LogMessage.encode(logMessage(context, record));
-      while (this.#creditBytes <= 0 && !this.#abort.signal.aborted) await this.#room();
+      const line = logMessage(context, record);
+      await this.#batcher.add(line, line.data.length + LINE_OVERHEAD_BYTES);
       if (this.#abort.signal.aborted) return;
-      this.#creditBytes -= bytes.length;
-      send({ t: 'logRecords', subscription: id, records: [bytes] });
     }
   }
 
-  async #room(): Promise<void> {
-    await new Promise<void>((resolve) => this.#waiting.push(resolve));
-  }
-
-  #wake(): void {
-    const waiting = this.#waiting;
-    this.#waiting = [];
-    for (const resolve of waiting) resolve();
+  async #send(messages: readonly LogMessage[]): Promise<void> {
+    const { id, send, message } = this.#parts;
+    const batch = PublishLogsMessage.encode({ subscriptionId: message.id, messages, close: false });
+    while (this.#creditBytes <= 0 && !this.#abort.signal.aborted)
+      await new Promise<void>((resolve) => (this.#wake = resolve));
+    if (this.#abort.signal.aborted) return;
+    this.#creditBytes -= batch.length;
+    send({ t: 'logBatch', subscription: id, batch });
   }
 
   /** With `follow`, a subscription stays open without readers, for tasks that start later. */

@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import {
+  LOG_BATCH_BYTES,
   LOG_CREDIT_BYTES,
   threadOf,
   type FromTasks,
@@ -10,8 +11,8 @@ import {
   type ToTasks,
 } from '../../shared/lanes/tasks.ts';
 import {
-  LogMessage,
   LogSubscriptionOptions,
+  PublishLogsMessage,
   SubscriptionMessage,
 } from '../../shared/wire/gen/logbroker.ts';
 import { Config, Secret, Task } from '../../shared/wire/gen/objects.ts';
@@ -356,9 +357,9 @@ const subscribe = (
 
 const reported = (lane: FakeLane, subscription: number): string[] =>
   lane
-    .take('logRecords')
+    .take('logBatch')
     .filter((message) => message.subscription === subscription)
-    .flatMap((message) => message.records.map((bytes) => LogMessage.decode(bytes)))
+    .flatMap((message) => PublishLogsMessage.decode(message.batch).messages)
     .map(({ context, data }) => `${context.taskId} ${Buffer.from(data).toString().trimEnd()}`);
 
 test('[LGS1] logs are selected by task, service or node', async () => {
@@ -404,6 +405,26 @@ test('[LGS4] no more is sent than there is credit for', async () => {
   assert.ok(reported(lane, 1).length > first && reported(lane, 1).length < first + 6);
   await handle({ t: 'logCredit', subscription: 1, bytes: 10_000_000 });
   assert.equal(reported(lane, 1).length, 100);
+  assert.equal(lane.take('logsEnd').length, 1);
+});
+
+test('[LGS7] lines are sent in batches, and a log is not read far beyond the credit', async () => {
+  let read = 0;
+  const { lane, handle } = engineWith({
+    controller: {
+      async *logs(): AsyncGenerator<LogRecord> {
+        const timestamp = { seconds: 1, nanos: 0 };
+        for (; ; read += 1) yield { stream: 'stdout', timestamp, data: Buffer.alloc(100) };
+      },
+    },
+  });
+  await handle(assign(taskOf('t1'), taskOf('t2')));
+  await handle(subscribe(1, { serviceIds: ['service1'] }));
+  const sizes = lane.take('logBatch').map(({ batch }) => batch.length);
+  assert.ok(sizes.length > 0);
+  for (const size of sizes) assert.ok(size > LOG_BATCH_BYTES / 2 && size <= LOG_BATCH_BYTES);
+  assert.ok(read * 100 < LOG_CREDIT_BYTES + 3 * LOG_BATCH_BYTES, `${read} lines were read`);
+  await handle({ t: 'logsClose', subscription: 1 });
   assert.equal(lane.take('logsEnd').length, 1);
 });
 

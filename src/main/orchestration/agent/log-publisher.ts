@@ -3,7 +3,7 @@ import type { SubscriptionMessage } from '../../../shared/wire/gen/logbroker.ts'
 import type { Log } from '../../log.ts';
 import type { TaskLogs } from './task-logs.ts';
 import type { TaskThreads } from './tasks.ts';
-import type { ServiceClient } from '../../../shared/rpc/service.ts';
+import { Encoded, type ServiceClient } from '../../../shared/rpc/service.ts';
 
 type Publication = { readonly logs: TaskLogs; readonly controller: AbortController };
 
@@ -40,7 +40,7 @@ export class LogPublisher {
     { logs, controller }: Publication,
   ): Promise<void> {
     const upload = broker.PublishLogs({ signal: controller.signal });
-    for await (const record of logs) await upload.write({ subscriptionId, messages: [record] });
+    for await (const batch of logs) await upload.write(new Encoded(batch));
     for (const error of logs.errors) this.#log.warn({ error }, 'cannot read the logs of a task');
     await upload.write({ subscriptionId, close: true });
     await upload.finish();

@@ -1,9 +1,13 @@
 /**
- * One log subscription, merged from the controller threads. Consuming a record gives its thread
+ * One log subscription, merged from the controller threads. It yields encoded `PublishLogsMessage`s.
+ * Consuming one gives its thread
  * credit for more, so a slow consumer slows only its own readers.
  */
 import { millisOf, timestampOf } from '../../../shared/model/time.ts';
-import { LogMessage, type SubscriptionMessage } from '../../../shared/wire/gen/logbroker.ts';
+import {
+  PublishLogsMessage,
+  type SubscriptionMessage,
+} from '../../../shared/wire/gen/logbroker.ts';
 
 export type TaskLogsOptions = {
   readonly message: SubscriptionMessage;
@@ -14,14 +18,14 @@ export type TaskLogsOptions = {
   readonly over: () => void;
 };
 
-export class TaskLogs implements AsyncIterable<LogMessage> {
+export class TaskLogs implements AsyncIterable<Uint8Array> {
   readonly #options: TaskLogsOptions;
   /** Threads that are still reading. */
   readonly #open: Set<number>;
   readonly #errors: string[] = [];
-  /** The newest record of each thread. */
+  /** The newest batch of each thread. */
   readonly #newest = new Map<number, Uint8Array>();
-  #queue: { readonly index: number; readonly bytes: Uint8Array }[] = [];
+  readonly #queue: { readonly index: number; readonly bytes: Uint8Array }[] = [];
   #wake: (() => void) | undefined;
   #closed = false;
 
@@ -44,13 +48,11 @@ export class TaskLogs implements AsyncIterable<LogMessage> {
     this.#options.over();
   }
 
-  async *[Symbol.asyncIterator](): AsyncIterator<LogMessage> {
+  async *[Symbol.asyncIterator](): AsyncIterator<Uint8Array> {
     try {
       for (;;) {
-        const batch = this.#queue;
-        this.#queue = [];
-        for (const { index, bytes } of batch) {
-          yield LogMessage.decode(bytes);
+        for (const { index, bytes } of this.#queue.splice(0)) {
+          yield bytes;
           this.#options.credit(index, bytes.length);
         }
         if (this.#queue.length > 0) continue;
@@ -64,12 +66,10 @@ export class TaskLogs implements AsyncIterable<LogMessage> {
     }
   }
 
-  /** Queues records from a thread. */
-  take(index: number, records: readonly Uint8Array[]): void {
-    for (const bytes of records) {
-      this.#queue.push({ index, bytes });
-      this.#newest.set(index, bytes);
-    }
+  /** Queues a batch from a thread. */
+  take(index: number, bytes: Uint8Array): void {
+    this.#queue.push({ index, bytes });
+    this.#newest.set(index, bytes);
     this.#wake?.();
   }
 
@@ -95,7 +95,8 @@ export class TaskLogs implements AsyncIterable<LogMessage> {
     if (message.options?.follow !== true || !this.#open.has(index)) return undefined;
     const newest = this.#newest.get(index);
     if (newest === undefined) return message;
-    const since = timestampOf(millisOf(LogMessage.decode(newest).timestamp) + 1);
+    const last = PublishLogsMessage.decode(newest).messages.at(-1);
+    const since = timestampOf(millisOf(last?.timestamp) + 1);
     return { ...message, options: { ...message.options, since, tail: 0 } };
   }
 }

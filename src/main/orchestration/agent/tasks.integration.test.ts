@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { until } from '../../../../test/support/until.ts';
-import { SubscriptionMessage } from '../../../shared/wire/gen/logbroker.ts';
+import { PublishLogsMessage, SubscriptionMessage } from '../../../shared/wire/gen/logbroker.ts';
 import { Secret, Task } from '../../../shared/wire/gen/objects.ts';
 import { TaskState, type TaskStatus } from '../../../shared/wire/gen/types.ts';
 import { threadOf, type ExecutorChoice } from '../../../shared/lanes/tasks.ts';
@@ -172,11 +172,10 @@ test('[ENG5] processes run on when their thread dies', { timeout: 120_000 }, asy
   await owner.until(() => running('lives') && running('ends'));
   const pids = [containerOf('lives')?.pid, containerOf('ends')?.pid];
   const message = SubscriptionMessage.create({ id: 's', selector: { serviceIds: ['service1'] } });
-  const logLines = () =>
-    Array.fromAsync(
-      threads.logs(message),
-      ({ context, data }) => `${context.taskId} ${Buffer.from(data).toString().trim()}`,
-    );
+  const logLines = async () =>
+    (await Array.fromAsync(threads.logs(message)))
+      .flatMap((batch) => PublishLogsMessage.decode(batch).messages)
+      .map(({ context, data }) => `${context.taskId} ${Buffer.from(data).toString().trim()}`);
   // A line that is being copied at the kill is copied again, and would look like a second start.
   await until('both lines are stored', 60_000, async () => (await logLines()).length >= 2);
   await threads.kill(0);

@@ -373,8 +373,8 @@ export class TaskThreads implements AsyncDisposable {
       case 'volumesChanged':
         this.volumes.onChange();
         break;
-      case 'logRecords':
-        this.#logs.get(message.subscription)?.take(index, message.records);
+      case 'logBatch':
+        this.#logs.get(message.subscription)?.take(index, message.batch);
         break;
       case 'logsEnd':
         this.#logs.get(message.subscription)?.threadEnded(index, message.errors);

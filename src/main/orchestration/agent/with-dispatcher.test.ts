@@ -2,6 +2,8 @@
 import assert from 'node:assert/strict';
 import { before, describe, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { until } from '../../../../test/support/until.ts';
+import { LOG_BATCH_BYTES } from '../../../shared/lanes/tasks.ts';
 import { NODE_MESSAGE } from '../../../shared/model/nodes/node-status.ts';
 import { NodeStatusState, TaskState, TaskStatus } from '../../../shared/wire/gen/types.ts';
 import { testCluster, type TestCluster } from '../../cluster/ca/testing/identities.ts';
@@ -136,6 +138,34 @@ describe('agents with a dispatcher', () => {
     });
   });
 
+  test('[LOGB8] a client that stops reading logs stops their node after a few megabytes', async () => {
+    const { stack, leader, nodes } = await start(['n1']);
+    await using _ = stack;
+    const { controllers } = nodes[0] ?? assert.fail();
+    nodes.forEach(runAll);
+    await leader.createTask('t', 'n1');
+    await leader.until((view) => view.tasks.get('t')?.state === RUNNING);
+    const { rootPem, ...identity } = await cluster.member('m1', Role.MANAGER);
+    const { address } = leader.listener;
+    using channel = new Channel({ to: 'manager', address, rootPem, identity });
+    const responses = channel.service('Logs').SubscribeLogs({ selector: { serviceIds: ['web'] } });
+    const reader = responses[Symbol.asyncIterator]();
+    const first = reader.next();
+    const { message, logs } = await until('the node is asked', 60_000, () => controllers.opened[0]);
+    const batch = logLine(message.id, 'n1', 'x'.repeat(LOG_BATCH_BYTES));
+    const total = 400;
+    let sent = 0;
+    // As a thread does: another batch for the credit of each one.
+    const send = (): void => ((sent += 1) <= total ? logs.take(0, batch) : logs.threadEnded(0, []));
+    controllers.onCredit = send;
+    send();
+    await first;
+    for (let before = 0; before !== sent; await sleep(200)) before = sent;
+    assert.ok(sent * LOG_BATCH_BYTES < 4 << 20, `${sent} batches were accepted`);
+    const rest = await Array.fromAsync({ [Symbol.asyncIterator]: () => reader });
+    assert.equal(rest.length, total - 1);
+  });
+
   test('logs go from nodes to a client; a node that goes meanwhile is named', async () => {
     const { stack, leader, nodes } = await start(['n1', 'n2']);
     await using _ = stack;
@@ -157,8 +187,9 @@ describe('agents with a dispatcher', () => {
       await new Promise<void>((resolve) => void setImmediate(resolve));
     }
     const [first, second] = nodes.map((node) => node.controllers.opened[0]?.logs);
-    second?.take(0, [logLine('n2', 'half of it')]);
-    first?.take(0, [logLine('n1', 'all of it')]);
+    const id = nodes[0]?.controllers.opened[0]?.message.id ?? '';
+    second?.take(0, logLine(id, 'n2', 'half of it'));
+    first?.take(0, logLine(id, 'n1', 'all of it'));
     first?.threadEnded(0, []);
     await assert.rejects(reading, /following reasons: node n2 disconnected unexpectedly$/);
     assert.deepEqual(lines.toSorted(), ['all of it', 'half of it']);

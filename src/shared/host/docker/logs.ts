@@ -80,7 +80,8 @@ type Frame = { readonly stream: LogRecord['stream']; readonly data: Buffer };
 export async function* frames(stream: AsyncIterable<unknown>): AsyncGenerator<Frame> {
   let rest: Buffer = Buffer.alloc(0);
   for await (const chunk of stream) {
-    rest = Buffer.concat([rest, Buffer.isBuffer(chunk) ? chunk : Buffer.from(String(chunk))]);
+    const bytes = Buffer.isBuffer(chunk) ? chunk : Buffer.from(String(chunk));
+    rest = rest.length === 0 ? bytes : Buffer.concat([rest, bytes]);
     let at = 0;
     while (rest.length - at >= HEADER_BYTES) {
       const end = at + HEADER_BYTES + rest.readUInt32BE(at + 4);
@@ -129,7 +130,7 @@ function recordOf({ stream, data }: Frame): LogRecord {
   const isEnded = data.at(-1) === 0x0a;
   const end = isEnded ? data.length - 1 : data.length;
   const timestamp = timestampOfText(data.toString('latin1', 0, space));
-  const line = Uint8Array.from(data.subarray(space + 1, end));
+  const line = data.subarray(space + 1, end);
   return { stream, timestamp, data: line, ...(!isEnded && { goesOn: true }) };
 }
 

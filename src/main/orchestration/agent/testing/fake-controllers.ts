@@ -1,7 +1,10 @@
 /** Controllers that do nothing but remember what they were told, in order. */
 import type { Config, Secret } from '../../../../shared/wire/gen/objects.ts';
 import { Task } from '../../../../shared/wire/gen/objects.ts';
-import { LogMessage, type SubscriptionMessage } from '../../../../shared/wire/gen/logbroker.ts';
+import {
+  PublishLogsMessage,
+  type SubscriptionMessage,
+} from '../../../../shared/wire/gen/logbroker.ts';
 import { NodeDescription } from '../../../../shared/wire/gen/types.ts';
 import type { Init } from '../../../../shared/wire/runtime.ts';
 import { TaskLogs } from '../task-logs.ts';
@@ -20,6 +23,7 @@ export class FakeControllers implements AgentControllers {
   onTaken: (tasks: readonly Task[]) => void | Promise<void> = () => undefined;
   onRemoved: (ids: readonly string[]) => void = () => undefined;
   /** The logs that were asked for, one thread each. */
+  onCredit = (_bytes: number): void => undefined;
   readonly opened: { readonly message: SubscriptionMessage; readonly logs: TaskLogs }[] = [];
   /** Subscriptions that ended. */
   readonly closed: string[] = [];
@@ -62,7 +66,7 @@ export class FakeControllers implements AgentControllers {
     const logs = new TaskLogs({
       message,
       threads: 1,
-      credit: () => undefined,
+      credit: (_, bytes) => this.onCredit(bytes),
       over: () => void this.closed.push(message.id),
     });
     this.opened.push({ message, logs });
@@ -71,7 +75,10 @@ export class FakeControllers implements AgentControllers {
 }
 
 /** A line of a task's log, as a controller thread hands it over. */
-export const logLine = (nodeId: string, text: string): Uint8Array =>
-  LogMessage.encode(
-    LogMessage.create({ context: { nodeId, taskId: 't' }, data: Buffer.from(text) }),
+export const logLine = (subscriptionId: string, nodeId: string, text: string): Uint8Array =>
+  PublishLogsMessage.encode(
+    PublishLogsMessage.create({
+      subscriptionId,
+      messages: [{ context: { nodeId, taskId: 't' }, data: Buffer.from(text) }],
+    }),
   );
