@@ -4,18 +4,18 @@ import { Flags } from '@oclif/core';
 import { argument } from '../../cli/flags/arguments.ts';
 import { timestampOf } from '../../../shared/model/time.ts';
 import type { Node, Task } from '../../../shared/wire/gen/objects.ts';
-import type { LogMessage } from '../../../shared/wire/gen/logbroker.ts';
-import { LogStream } from '../../../shared/wire/gen/logbroker.ts';
+import type { LogContext } from '../../../shared/wire/gen/logbroker.ts';
 import { ClientCommand } from '../../cli/base-commands/client-command.ts';
 import { hasClientCode } from '../../../shared/client/errors.ts';
 import { CommandError } from '../../cli/command-error.ts';
 import type { Control } from '../../../shared/client/cluster.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { findService, findTask, tasksNamed } from '../../../shared/client/lookup.ts';
-import { type Line, wholeLines } from '../../../shared/client/logs/log-lines.ts';
+import { wholeLines } from '../../../shared/client/logs/log-lines.ts';
 import { LogReader } from '../../../shared/client/logs/logs.ts';
 import { timeText } from '../../../shared/spec/message-json.ts';
 import { loggedTaskOf, shortTaskName } from '../../../shared/client/logs/logged-task.ts';
+import { PrintedLines } from '../../../shared/client/logs/printed-lines.ts';
 import { sortedPast } from '../../../shared/client/logs/sorted-past.ts';
 import { singleLine } from '../../cli/terminal/terminal-text.ts';
 import { integerOf } from '../../../shared/spec/syntax/problem.ts';
@@ -29,9 +29,6 @@ type Selector = { readonly serviceIds?: readonly string[]; readonly taskIds?: re
 export function tailOf(text: string): number {
   return text === 'all' ? 0 : -(integerOf(text, 0, 1_000_000_000) + 1);
 }
-
-const byTime = ({ of: { timestamp: a } }: Line, { of: { timestamp: b } }: Line): number =>
-  (a?.seconds ?? 0) - (b?.seconds ?? 0) || (a?.nanos ?? 0) - (b?.nanos ?? 0);
 
 export class ServiceLogsCommand extends ClientCommand {
   static override summary = 'Show the logs of a service or task';
@@ -80,30 +77,29 @@ export class ServiceLogsCommand extends ClientCommand {
     try {
       await withCluster(flags.socket, async (cluster) => {
         const selector = await selectorOf(cluster.control, args.service);
-        const names = new Names(cluster.control);
-        const write = async ({ of, bytes }: Line): Promise<void> => {
-          const prefix = flags.raw ? '' : `${await names.of(of)} | `;
-          const { timestamp, stream } = of;
-          const time = flags.timestamps && timestamp !== undefined ? `${timeText(timestamp)} ` : '';
-          const to = stream === LogStream.LOG_STREAM_STDERR ? 'err' : 'out';
-          await this.terminal.pour(to, Buffer.concat([Buffer.from(`${time}${prefix}`), bytes]));
-        };
+        const prefixes = new Map<string, string>();
+        const printed = new PrintedLines(({ of: { context, timestamp } }) => {
+          const prefix = prefixes.get(context.taskId) ?? '';
+          return flags.timestamps && timestamp ? `${timeText(timestamp)} ${prefix}` : prefix;
+        });
         const messages = new LogReader(
           cluster,
           { selector, options },
           {
             signal: interrupt.signal,
             onOutage: (text) => this.terminal.err(`${text}\n`),
-            before: async (message) => void (flags.raw || (await names.of(message))),
+            before: async ({ context }) => {
+              if (flags.raw || prefixes.has(context.taskId)) return;
+              prefixes.set(context.taskId, `${await taskName(cluster.control, context)} | `);
+            },
           },
         );
-        const order = { compare: byTime, bytes: ({ bytes }: Line) => bytes.length + 512, follow };
+        const pieces = sortedPast(wholeLines(messages.batches()), printed, { follow });
         try {
-          for await (const lines of sortedPast(wholeLines(messages), order)) {
-            for (const line of lines) await write(line);
-          }
+          for await (const { isStderr, bytes } of pieces)
+            await this.terminal.pour(isStderr ? 'err' : 'out', bytes);
         } catch (error) {
-          throw await withNodeNames(error, names);
+          throw await withNodeNames(error, cluster.control);
         }
       });
     } finally {
@@ -132,50 +128,30 @@ async function selectorOf(control: Control, reference: string): Promise<Selector
 }
 
 /** The broker's list of what it could not read is SwarmKit's: it calls itself a warning, and has node IDs. */
-async function withNodeNames(failure: unknown, names: Names): Promise<unknown> {
+async function withNodeNames(failure: unknown, control: Control): Promise<unknown> {
   const message = failure instanceof Error ? failure.message : '';
   const [, reasons] =
     /^warning: incomplete log stream\. (?:.*?reasons: )?(.*)$/s.exec(message) ?? [];
   if (reasons === undefined) return failure;
   const words = reasons.split(' ');
   const named = words.map(async (word, at) =>
-    words[at - 1] === 'node' ? names.ofNode(word) : word,
+    words[at - 1] === 'node' ? nodeName(control, word) : word,
   );
   return new CommandError(`cannot read all logs: ${(await Promise.all(named)).join(' ')}`);
 }
 
-/** `web.2.k3v8q1x0m5za@worker-1`; asked once for each task. */
-class Names {
-  readonly #control: Control;
-  readonly #byTask = new Map<string, Promise<string>>();
+async function nodeName(control: Control, nodeId: string): Promise<string> {
+  const node = await orMissing<Node>(async () => (await control.GetNode({ nodeId })).node);
+  return singleLine(node?.description?.hostname || nodeId);
+}
 
-  constructor(control: Control) {
-    this.#control = control;
-  }
-
-  of({ context: { taskId, nodeId } }: LogMessage): Promise<string> {
-    let name = this.#byTask.get(taskId);
-    if (name === undefined) {
-      name = this.#ask(taskId, nodeId);
-      this.#byTask.set(taskId, name);
-      // Not known this time; whoever waits hears why.
-      name.catch(() => this.#byTask.delete(taskId));
-    }
-    return name;
-  }
-
-  async ofNode(nodeId: string): Promise<string> {
-    const node = await orMissing<Node>(async () => (await this.#control.GetNode({ nodeId })).node);
-    return singleLine(node?.description?.hostname || nodeId);
-  }
-
-  async #ask(taskId: string, nodeId: string): Promise<string> {
-    const [task, where] = await Promise.all([
-      orMissing<Task>(async () => (await this.#control.GetTask({ taskId })).task),
-      this.ofNode(nodeId),
-    ]);
-    return `${singleLine(task === undefined ? taskId : shortTaskName(loggedTaskOf(task)))}@${where}`;
-  }
+/** `web.2.k3v8q1x0m5za@worker-1` */
+async function taskName(control: Control, { taskId, nodeId }: LogContext): Promise<string> {
+  const [task, where] = await Promise.all([
+    orMissing<Task>(async () => (await control.GetTask({ taskId })).task),
+    nodeName(control, nodeId),
+  ]);
+  return `${singleLine(task === undefined ? taskId : shortTaskName(loggedTaskOf(task)))}@${where}`;
 }
 
 /** What is gone by now has no name any more; its lines still count. */

@@ -19,7 +19,7 @@ import type { Cluster } from '../cluster.ts';
 import { type Line, wholeLines } from '../logs/log-lines.ts';
 import { loggedTaskOf } from '../logs/logged-task.ts';
 import { LogReader } from '../logs/logs.ts';
-import { sortedPast } from '../logs/sorted-past.ts';
+import { heldInArray, sortedPast } from '../logs/sorted-past.ts';
 import { nodeNameIn, type Scope } from './scope.ts';
 import type { FeedOptions } from './store-feed.ts';
 import { isDown } from '../../model/states.ts';
@@ -64,9 +64,7 @@ export class BrokerFeed {
   /** One source for each node, so that a silent one can be named. */
   past(): AsyncIterable<readonly LogLine[]>[] {
     return [...Map.groupBy(this.tasks, ({ nodeId }) => nodeId)].map(([nodeId, tasks]) =>
-      sortedPast(this.#pastOf(nodeId, tasks), {
-        compare: compareLines,
-        bytes: lineBytes,
+      sortedPast(this.#pastOf(nodeId, tasks), heldInArray<LogLine>(compareLines, lineBytes), {
         follow: false,
       }),
     );
@@ -83,13 +81,16 @@ export class BrokerFeed {
       { signal, onOutage: onNote, before: ({ context }) => this.#learn(context.taskId) },
     );
     const wantsTask = taskFilter(scope.selector);
-    for await (const whole of wholeLines(reader)) {
-      const task = this.#known.get(whole.of.context.taskId);
-      if (task === undefined || !this.#isUnstored(task)) continue;
-      const line = this.#lineOf(task, whole);
-      const isNew = line.timeUs > (this.#pastUs.get(task.id) ?? 0);
-      const isOnNode = request.selector.nodeIds.length === 0 || scope.nodes.has(task.nodeId);
-      if (isNew && isOnNode && wantsTask(line.task) && this.#wantsLine(line)) yield [line];
+    for await (const lines of wholeLines(reader.batches())) {
+      const wanted = lines.flatMap((whole) => {
+        const task = this.#known.get(whole.of.context.taskId);
+        if (task === undefined || !this.#isUnstored(task)) return [];
+        const line = this.#lineOf(task, whole);
+        const isNew = line.timeUs > (this.#pastUs.get(task.id) ?? 0);
+        const isOnNode = request.selector.nodeIds.length === 0 || scope.nodes.has(task.nodeId);
+        return isNew && isOnNode && wantsTask(line.task) && this.#wantsLine(line) ? [line] : [];
+      });
+      if (wanted.length > 0) yield wanted;
     }
   }
 
@@ -109,7 +110,7 @@ export class BrokerFeed {
     return [...new Set([...services.map(({ id }) => id), ...this.tasks.map((t) => t.serviceId)])];
   }
 
-  async *#pastOf(nodeId: string, tasks: readonly Task[]): AsyncGenerator<LogLine> {
+  async *#pastOf(nodeId: string, tasks: readonly Task[]): AsyncGenerator<readonly LogLine[]> {
     const { scope, request, onNote } = this.#options;
     const { hasTail, tail, text, sinceUs, untilUs } = request;
     const options = {
@@ -121,12 +122,14 @@ export class BrokerFeed {
     const selector = { taskIds: tasks.map(({ id }) => id) };
     const responses = this.#cluster.logs.SubscribeLogs({ selector, options }, { signal });
     try {
-      for await (const whole of wholeLines(promptly(responses))) {
-        const task = this.#known.get(whole.of.context.taskId);
-        if (task === undefined) continue;
-        const line = this.#lineOf(task, whole);
-        this.#pastUs.set(task.id, Math.max(line.timeUs, this.#pastUs.get(task.id) ?? 0));
-        if (this.#wantsLine(line)) yield line;
+      for await (const lines of wholeLines(promptly(responses))) {
+        yield lines.flatMap((whole) => {
+          const task = this.#known.get(whole.of.context.taskId);
+          if (task === undefined) return [];
+          const line = this.#lineOf(task, whole);
+          this.#pastUs.set(task.id, Math.max(line.timeUs, this.#pastUs.get(task.id) ?? 0));
+          return this.#wantsLine(line) ? [line] : [];
+        });
       }
     } catch (error) {
       const isIncomplete = error instanceof RpcError && error.code === Code.UNKNOWN;
@@ -161,11 +164,11 @@ export class BrokerFeed {
 /** @throws SilenceError */
 async function* promptly<T>(
   responses: AsyncIterable<{ readonly messages: readonly T[] }>,
-): AsyncGenerator<T> {
+): AsyncGenerator<readonly T[]> {
   const iterator = responses[Symbol.asyncIterator]();
   for (;;) {
     const next = await within(SILENCE_MS, iterator.next());
     if (next.done === true) return;
-    yield* next.value.messages;
+    yield next.value.messages;
   }
 }

@@ -16,6 +16,8 @@ export class LogLines {
 
   /** The line that this message ends, if it does. */
   take(message: LogMessage): Line | undefined {
+    if (this.#begun.size === 0 && message.data.at(-1) === LINE_END)
+      return { of: message, bytes: Buffer.from(message.data) };
     const key = `${message.context.taskId} ${message.stream}`;
     const { of, parts } = this.#begun.get(key) ?? { of: message, parts: [] };
     parts.push(message.data);
@@ -35,20 +37,26 @@ export class LogLines {
   }
 }
 
-/** The lines of these messages. Those without an end come last, also before an error. */
-export async function* wholeLines(messages: AsyncIterable<LogMessage>): AsyncGenerator<Line> {
+/** The lines of these batches. Those without an end come last, also before an error. No batch is empty. */
+export async function* wholeLines(
+  batches: AsyncIterable<readonly LogMessage[]>,
+): AsyncGenerator<readonly Line[]> {
   const lines = new LogLines();
   try {
-    for await (const message of messages) {
-      const line = lines.take(message);
-      if (line !== undefined) yield line;
+    for await (const messages of batches) {
+      yield* unlessEmpty(
+        messages.map((each) => lines.take(each)).filter((line) => line !== undefined),
+      );
     }
   } catch (error) {
-    yield* lines.rest();
+    yield* unlessEmpty([...lines.rest()]);
     throw error;
   }
-  yield* lines.rest();
+  yield* unlessEmpty([...lines.rest()]);
 }
+
+const unlessEmpty = (lines: readonly Line[]): (readonly Line[])[] =>
+  lines.length > 0 ? [lines] : [];
 
 function whole(parts: readonly Uint8Array[]): Buffer {
   const isEnded = parts.at(-1)?.at(-1) === LINE_END;

@@ -57,6 +57,11 @@ export class LogReader implements AsyncIterable<LogMessage> {
 
   /** @throws ClientError when no manager has answered for a minute */
   async *[Symbol.asyncIterator](): AsyncGenerator<LogMessage, void> {
+    for await (const messages of this.batches()) yield* messages;
+  }
+
+  /** The same lines, grouped as they have arrived, which is faster for long logs. No batch is empty. */
+  async *batches(): AsyncGenerator<readonly LogMessage[], void> {
     const { signal } = this.#parts;
     while (!signal.aborted) {
       const openedMs = this.#clock.nowMs();
@@ -72,15 +77,16 @@ export class LogReader implements AsyncIterable<LogMessage> {
     }
   }
 
-  async *#subscribe(): AsyncGenerator<LogMessage, void> {
+  async *#subscribe(): AsyncGenerator<readonly LogMessage[], void> {
     const { signal, before } = this.#parts;
     const request = { selector: this.#request.selector, options: this.#options };
     for await (const { messages } of this.#logs.SubscribeLogs(request, { signal })) {
       this.#outage.over();
-      for (const message of messages) {
-        await before(message);
-        if (this.#received.take(message, this.#clock.nowMs())) yield message;
-      }
+      // For all of them first: if one fails, none may count as received.
+      for (const message of messages) await before(message);
+      const nowMs = this.#clock.nowMs();
+      const fresh = messages.filter((message) => this.#received.take(message, nowMs));
+      if (fresh.length > 0) yield fresh;
     }
   }
 

@@ -6,44 +6,60 @@ const SORTED_BYTES_MAX = 64 << 20;
 /** The broker does not mark the end of the past. While following, it is taken to end after a pause, or in any case soon. */
 const PAST = { pauseMs: 300, longestMs: 2000 } as const;
 
-export type SortOptions<T> = {
-  readonly compare: (a: T, b: T) => number;
-  readonly bytes: (item: T) => number;
-  readonly follow: boolean;
+/** Holds the lines that wait to be sorted. */
+export type HeldLines<In, Out> = {
+  /** Returns the bytes that the line counts as. */
+  add(line: In): number;
+  /** Removes all lines. Read the result to its end before the next `add`. */
+  take(order: 'time' | 'arrival'): Iterable<Out>;
 };
 
-/** Yields sorted batches. What was read before an error is yielded before the error is thrown. */
-export async function* sortedPast<T>(
-  source: AsyncIterable<T>,
-  { compare, bytes, follow }: SortOptions<T>,
-): AsyncGenerator<readonly T[]> {
-  const items = source[Symbol.asyncIterator]();
-  const held: T[] = [];
-  const sorted = (): T[] => held.splice(0).toSorted(compare);
+/** Holds lines as they are, and returns them in one array. */
+export function heldInArray<T>(
+  compare: (a: T, b: T) => number,
+  bytesOf: (line: T) => number,
+): HeldLines<T, readonly T[]> {
+  const lines: T[] = [];
+  return {
+    add: (line) => (lines.push(line), bytesOf(line)),
+    take: (order) => [order === 'time' ? lines.splice(0).toSorted(compare) : lines.splice(0)],
+  };
+}
+
+/** Yields the past sorted, and later lines as they arrive. What was read before an error is yielded before the error is thrown. */
+export async function* sortedPast<In, Out>(
+  source: AsyncIterable<readonly In[]>,
+  held: HeldLines<In, Out>,
+  { follow }: { readonly follow: boolean },
+): AsyncGenerator<Out> {
+  const batches = source[Symbol.asyncIterator]();
   let heldBytes = 0;
   let endMs: number | undefined;
-  let next = items.next();
+  let next = batches.next();
   try {
     while (performance.now() < (endMs ?? Infinity)) {
-      const item = await (endMs === undefined ? next : within(PAST.pauseMs, next));
-      if (item.done === true) break;
+      const batch = await (endMs === undefined ? next : within(PAST.pauseMs, next));
+      if (batch.done === true) break;
       if (follow) endMs ??= performance.now() + PAST.longestMs;
-      held.push(item.value);
-      heldBytes += bytes(item.value);
-      if (heldBytes > SORTED_BYTES_MAX) {
-        yield sorted();
+      for (const line of batch.value) {
+        heldBytes += held.add(line);
+        if (heldBytes <= SORTED_BYTES_MAX) continue;
+        yield* held.take('time');
         heldBytes = 0;
       }
-      next = items.next();
+      next = batches.next();
     }
   } catch (error) {
     if (!follow || !(error instanceof SilenceError)) {
-      yield sorted();
+      yield* held.take('time');
       throw error;
     }
   }
-  // It may fail while the caller is busy with the batch; the loop below throws that.
+  // It may fail while the caller is busy with the past; the loop below throws that.
   next.catch(() => undefined);
-  yield sorted();
-  for (let item = await next; item.done !== true; item = await items.next()) yield [item.value];
+  yield* held.take('time');
+  for (let batch = await next; batch.done !== true; batch = await batches.next()) {
+    for (const line of batch.value) held.add(line);
+    yield* held.take('arrival');
+  }
 }

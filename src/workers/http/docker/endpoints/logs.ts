@@ -70,14 +70,26 @@ function frame(type: number, prefix: string, data: Uint8Array, { tty }: Format):
   return bytes;
 }
 
-async function* frames(messages: LogReader, format: Format): AsyncGenerator<Buffer, void> {
+/** The frames of a batch, in one chunk. */
+function framesOf(messages: readonly LogMessage[], format: Format): Buffer {
+  const known = new Map<string, string>();
+  const details = (message: LogMessage): string => {
+    if (message.attrs.length > 0) return detailsOf(message);
+    const { nodeId, serviceId, taskId } = message.context;
+    return known.getOrInsertComputed(`${nodeId} ${serviceId} ${taskId}`, () => detailsOf(message));
+  };
+  const framed = messages.map((message) => {
+    const time = format.timestamps && fixedTime(message.timestamp ?? { seconds: 0, nanos: 0 });
+    const prefix = `${time ? `${time} ` : ''}${format.details ? `${details(message)} ` : ''}`;
+    const type = message.stream === LogStream.LOG_STREAM_STDERR ? FRAME.stderr : FRAME.stdout;
+    return frame(type, prefix, message.data, format);
+  });
+  return Buffer.concat(framed);
+}
+
+async function* frames(reader: LogReader, format: Format): AsyncGenerator<Buffer, void> {
   try {
-    for await (const message of messages) {
-      const time = format.timestamps && fixedTime(message.timestamp ?? { seconds: 0, nanos: 0 });
-      const prefix = `${time ? `${time} ` : ''}${format.details ? `${detailsOf(message)} ` : ''}`;
-      const type = message.stream === LogStream.LOG_STREAM_STDERR ? FRAME.stderr : FRAME.stdout;
-      yield frame(type, prefix, message.data, format);
-    }
+    for await (const messages of reader.batches()) yield framesOf(messages, format);
   } catch (error) {
     const known = asApiError(error);
     if (known === undefined) throw error;
