@@ -1,13 +1,13 @@
 /** Copies files between this machine and a task, by the rules of `cp -r`. */
 import { isUtf8 } from 'node:buffer';
-import { createReadStream } from 'node:fs';
+import { createReadStream, lstatSync, readFileSync } from 'node:fs';
 import { lstat, readdir, readlink, realpath, stat } from 'node:fs/promises';
 import { basename, join, posix, resolve } from 'node:path';
-import { PassThrough } from 'node:stream';
 import { finished, pipeline } from 'node:stream/promises';
 import type { Pack } from 'tar-stream';
 import { TaskStream, type WithAccess } from '../../../../shared/client/access.ts';
 import { ClientError } from '../../../../shared/client/errors.ts';
+import { joinBytes } from '../../../../shared/kit/batcher.ts';
 import type { Copied } from './unpack.ts';
 import { wholeArchive } from './whole-archive.ts';
 
@@ -18,6 +18,9 @@ export type CopyOptions = {
   readonly localPath: string;
   readonly signal?: AbortSignal;
 };
+
+/** The size in which files are read and archives are sent. */
+const PIECE_BYTES = 256 << 10;
 
 /** A source that ends in `/.` means the directory's content. So does one without a name of its own. */
 const meansContent = (path: string): boolean => ['', '.', '..'].includes(posix.basename(path));
@@ -75,7 +78,7 @@ export async function copyToTask(cluster: WithAccess, options: CopyOptions): Pro
   const { default: tar } = await import('tar-stream');
   const copied = { entries: 0, bytes: 0, skipped: 0 };
   const stream = new TaskStream(cluster, 'CopyTo', { taskId, path }, signal);
-  const archive = new PassThrough();
+  const pack = tar.pack();
   let sending: Promise<void> | undefined;
   try {
     for await (const { isDirectory } of stream.output()) {
@@ -85,19 +88,30 @@ export async function copyToTask(cluster: WithAccess, options: CopyOptions): Pro
         throw new ClientError('refused', `${path} is not a directory`);
       }
       const inside = isContent ? '.' : basename(localPath);
-      const pack = tar.pack();
-      pack.on('error', (error) => archive.destroy(error)).pipe(archive);
-      archive.once('close', () => pack.destroy());
-      sending = stream.send(archive);
+      sending = stream.send(inPieces(pack));
       addTree(pack, localPath, isDirectory ? inside : posix.basename(path), copied).then(
         () => pack.finalize(),
-        (error: Error) => archive.destroy(error),
+        (error: Error) => pack.destroy(error),
       );
     }
   } finally {
-    archive.destroy();
+    pack.destroy();
   }
   return copied;
+}
+
+/** Joins the headers and small files of an archive, which would otherwise be a request each. */
+async function* inPieces(archive: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+  const parts: Uint8Array[] = [];
+  let length = 0;
+  for await (const part of archive) {
+    parts.push(part);
+    length += part.length;
+    if (length < PIECE_BYTES) continue;
+    yield joinBytes(parts.splice(0));
+    length = 0;
+  }
+  yield joinBytes(parts);
 }
 
 function textOf(name: Buffer, path: string): string {
@@ -106,12 +120,17 @@ function textOf(name: Buffer, path: string): string {
   throw new ClientError('refused', text);
 }
 
+/** Small files are read synchronously: the thread pool would cost several times as much as the reads. */
 async function addTree(pack: Pack, path: string, name: string, copied: Copied): Promise<void> {
-  const stats = await lstat(path);
+  const stats = lstatSync(path);
   const common = { name, mode: stats.mode & 0o777, mtime: stats.mtime };
-  if (stats.isFile()) {
+  if (stats.isFile() && stats.size <= PIECE_BYTES) {
+    const content = readFileSync(path);
+    await finished(pack.entry({ ...common, type: 'file' }, content));
+    copied.bytes += content.length;
+  } else if (stats.isFile()) {
     const entry = pack.entry({ ...common, type: 'file', size: stats.size });
-    await pipeline(createReadStream(path), entry);
+    await pipeline(createReadStream(path, { highWaterMark: PIECE_BYTES }), entry);
     copied.bytes += stats.size;
   } else if (stats.isSymbolicLink()) {
     const linkname = textOf(await readlink(path, 'buffer'), path);

@@ -5,26 +5,31 @@
  * that this run has created or checked, and nothing replaces a directory. So no path leads through a
  * symbolic link, whether it came with the archive or was there before. A link at `target` itself is refused
  * and not followed, because an earlier copy from the same task may have created it.
+ *
+ * The file system is called synchronously: the thread pool would cost several times as much as a small file itself.
  */
 import { randomUUID } from 'node:crypto';
-import type { BigIntStats } from 'node:fs';
 import {
-  chmod,
-  link,
-  lstat,
-  mkdir,
-  open,
-  readlink,
-  rename,
-  rm,
-  symlink,
-  unlink,
-  utimes,
-} from 'node:fs/promises';
+  type BigIntStats,
+  chmodSync,
+  closeSync,
+  fchmodSync,
+  futimesSync,
+  linkSync,
+  lstatSync,
+  mkdirSync,
+  openSync,
+  readlinkSync,
+  renameSync,
+  rmSync,
+  symlinkSync,
+  unlinkSync,
+  utimesSync,
+  writeFileSync,
+} from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { Header } from 'tar-stream';
 import { readTar } from '../../../../shared/host/docker/tar.ts';
-import { ifExists } from '../../../../shared/host/files.ts';
 import { linkRefusal } from '../../../../shared/model/tasks/task-access.ts';
 
 export type Copied = {
@@ -80,20 +85,21 @@ class Extraction {
       );
     }
     const path = this.#pathOf(target, name);
-    if (type === 'directory') await this.#directory(path, header);
+    if (type === 'directory') this.#directory(path, header);
     else if (type === 'file' || type === 'symlink' || type === 'link') {
-      const existing = await this.#replaceable(path);
+      const existing = this.#replaceable(path);
       if (path === target && existing?.isSymbolicLink() === true) {
-        const leadsTo = await readlink(path);
+        const leadsTo = readlinkSync(path);
         if (type !== 'symlink' || linkname !== leadsTo) throw new Error(linkRefusal(path, leadsTo));
       }
       if (type === 'file') await replaceFile(path, header, chunks);
       else {
-        const original = type === 'link' ? await this.#linked(target, header) : undefined;
-        if (existing !== undefined) await unlink(path);
-        await (original === undefined ? symlink(linkname, path) : link(original, path));
+        const original = type === 'link' ? this.#linked(target, header) : undefined;
+        if (existing !== undefined) unlinkSync(path);
+        if (original === undefined) symlinkSync(linkname, path);
+        else linkSync(original, path);
       }
-      this.#created.add((await lstat(path, { bigint: true })).ino);
+      this.#created.add(lstatSync(path, { bigint: true }).ino);
     } else {
       this.copied.skipped += 1;
       return;
@@ -102,8 +108,8 @@ class Extraction {
   }
 
   /** @throws Error unless the path is free, or holds a file or link from before this run */
-  async #replaceable(path: string): Promise<BigIntStats | undefined> {
-    const existing = await statOf(path);
+  #replaceable(path: string): BigIntStats | undefined {
+    const existing = statOf(path);
     if (existing === undefined) return undefined;
     if (!existing.isFile() && !existing.isSymbolicLink()) {
       throw new Error(`${path} exists and is not a regular file`);
@@ -117,12 +123,12 @@ class Extraction {
   }
 
   /** Last, and deepest first: a directory's mode may forbid writing in it. */
-  async finish(): Promise<void> {
+  finish(): void {
     if (this.copied.entries + this.copied.skipped === 0) throw new Error('the archive is empty');
     for (const [path, header] of [...this.#directories].toReversed()) {
       if (header === undefined) continue;
-      if (header.mtime !== undefined) await utimes(path, header.mtime, header.mtime);
-      await chmod(path, modeOf(header));
+      if (header.mtime !== undefined) utimesSync(path, header.mtime, header.mtime);
+      chmodSync(path, modeOf(header));
     }
   }
 
@@ -140,15 +146,15 @@ class Extraction {
     return path;
   }
 
-  async #linked(target: string, { name, linkname }: Header): Promise<string> {
+  #linked(target: string, { name, linkname }: Header): string {
     const path = this.#pathOf(target, linkname ?? '');
-    if (!(await lstat(path)).isFile()) throw unsafe(name);
+    if (!lstatSync(path).isFile()) throw unsafe(name);
     return path;
   }
 
-  async #directory(path: string, header: Header): Promise<void> {
-    const existing = await statOf(path);
-    if (existing === undefined) await mkdir(path, 0o700);
+  #directory(path: string, header: Header): void {
+    const existing = statOf(path);
+    if (existing === undefined) mkdirSync(path, 0o700);
     else if (!existing.isDirectory()) throw new Error(`${path} exists and is not a directory`);
     if (!this.#directories.has(path)) this.#directories.set(path, existing ? undefined : header);
   }
@@ -161,18 +167,22 @@ class Extraction {
   }
 }
 
-const statOf = (path: string): Promise<BigIntStats | undefined> =>
-  ifExists(lstat(path, { bigint: true }));
+const statOf = (path: string): BigIntStats | undefined =>
+  lstatSync(path, { bigint: true, throwIfNoEntry: false });
 
 async function writeNew(
   path: string,
   header: Header,
   chunks: AsyncIterable<Buffer>,
 ): Promise<void> {
-  await using file = await open(path, 'wx', 0o600);
-  for await (const chunk of chunks) await file.writeFile(chunk);
-  await file.chmod(modeOf(header));
-  if (header.mtime !== undefined) await file.utimes(header.mtime, header.mtime);
+  const file = openSync(path, 'wx', 0o600);
+  try {
+    for await (const chunk of chunks) writeFileSync(file, chunk);
+    fchmodSync(file, modeOf(header));
+    if (header.mtime !== undefined) futimesSync(file, header.mtime, header.mtime);
+  } finally {
+    closeSync(file);
+  }
 }
 
 /** Replaces an existing file only when the new one is complete. */
@@ -184,9 +194,9 @@ async function replaceFile(
   const partial = join(dirname(path), `.skein-cp-${randomUUID()}`);
   try {
     await writeNew(partial, header, chunks);
-    await rename(partial, path);
+    renameSync(partial, path);
   } catch (error) {
-    await rm(partial, { force: true });
+    rmSync(partial, { force: true });
     throw error;
   }
 }
@@ -194,6 +204,6 @@ async function replaceFile(
 export async function unpack(archive: AsyncIterable<Uint8Array>, target: Target): Promise<Copied> {
   const extraction = new Extraction(target);
   await readTar(archive, (header, content) => extraction.add(header, content));
-  await extraction.finish();
+  extraction.finish();
   return extraction.copied;
 }
