@@ -17,6 +17,7 @@ export type FieldSchema = {
   readonly always: boolean;
   readonly wide: boolean;
   readonly folded: boolean;
+  readonly view: boolean;
   readonly hostTime: boolean;
   readonly oneofKey: string | undefined;
 };
@@ -104,6 +105,7 @@ function fieldSchema(field: protobuf.Field): FieldSchema {
     always: option(field, 'always') === true,
     wide: option(field, 'wide') === true,
     folded: option(field, 'folded') === true,
+    view: option(field, 'view') === true,
     hostTime: option(field, 'host_time') === true,
     oneofKey: oneof === undefined ? undefined : keyOf(oneof),
   };

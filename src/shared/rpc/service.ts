@@ -56,6 +56,8 @@ export type Duplex<Request, Response> = Pick<Upload<Request, Response>, 'write' 
   end(): void;
   /** Throws the call's status, if it fails. Leaving the loop early cancels the call. */
   readonly responses: AsyncIterable<Response>;
+  /** For a relay, which reads this in place of `responses`. */
+  readonly encodedResponses: AsyncIterable<Uint8Array>;
 };
 
 /** A method as its caller sees it. A server stream begins when it is first read. */

@@ -153,7 +153,7 @@ function writerOf(terminal: Terminal, { tty, json }: Mode): ExecOptions['onOutpu
     if (tty) return passThrough(data);
     const bytes = process[stream].isTTY
       ? Buffer.from(decoders[stream].write(data))
-      : Buffer.from(data);
+      : Buffer.from(data.buffer, data.byteOffset, data.length);
     return terminal.pour(stream === 'stdout' ? 'out' : 'err', bytes);
   };
 }

@@ -29,12 +29,20 @@ export type Sink<T> = {
   write(message: T | Encoded): Promise<void>;
 };
 
+export type Received<T> = { readonly message: T; readonly bytes: Uint8Array };
+
+/** The input of a client stream, which can be read once. */
+export type Requests<T> = AsyncIterable<T> & {
+  /** For a relay, which checks each message and passes on its bytes. */
+  withBytes(): AsyncIterator<Received<T>>;
+};
+
 type MaybePromise<T> = T | Promise<T>;
 
 /** Returning `undefined` from a client stream succeeds without a response message. */
 type Handler<M> = M extends { readonly requestStream: true; readonly responseStream: true }
   ? (
-      requests: AsyncIterable<RequestOf<M>>,
+      requests: Requests<RequestOf<M>>,
       caller: Caller,
       sink: Sink<ResponseOf<M>>,
     ) => MaybePromise<void>

@@ -5,6 +5,7 @@ import { METRICS_PORT_LABEL } from '../../../shared/model/monitoring/metrics.ts'
 import { Code } from '../../../shared/rpc/errors.ts';
 import { Node, Service, Task } from '../../../shared/wire/gen/objects.ts';
 import { NodeStatusState, TaskState } from '../../../shared/wire/gen/types.ts';
+import { AccessResponse } from '../../../shared/wire/gen/access.ts';
 import { nodeAccess } from '../../workloads/exec/node.ts';
 import { linked } from '../../cluster/link/testing/linked.ts';
 import { clock, open } from '../../cluster/store/testing/store-kit.ts';
@@ -82,7 +83,10 @@ test('[MET4] scrapes of a node are limited in number, size and time, also when n
   const store = await cluster([1, 'a', RUNNING]);
   await using bench = await linked({});
   const endless = nodeAccess(async function* () {
-    for (;;) yield await nextTurn({ data: new Uint8Array(1000) });
+    for (;;)
+      yield await nextTurn(
+        AccessResponse.encode(AccessResponse.create({ data: new Uint8Array(1000) })),
+      );
   });
   await bench.add('a', [endless]);
   const limits = { bytes: 5000, timeoutMs: 600_000, perNode: 1 };

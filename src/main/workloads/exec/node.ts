@@ -1,10 +1,10 @@
 /** The `NodeAccess` service, which a node serves on its links. */
-import { type Access, ACCESS_LIMITS } from '../../../shared/model/tasks/task-access.ts';
+import { ACCESS_LIMITS, type EncodedAccess } from '../../../shared/model/tasks/task-access.ts';
 import { Code, RpcError } from '../../../shared/rpc/errors.ts';
 import { implement, type Implementation } from '../../cluster/rpc/service.ts';
 import { accessHandlers } from './handlers.ts';
 
-export function nodeAccess(access: Access): Implementation {
+export function nodeAccess(access: EncodedAccess): Implementation {
   let open = 0;
   const handlers = accessHandlers(async function* (call) {
     if (open >= ACCESS_LIMITS.callsPerNode) {

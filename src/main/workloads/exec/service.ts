@@ -1,12 +1,11 @@
 /** The `TaskAccess` service. Every manager answers it from its own store and links, without the leader. */
 import {
-  type AccessCall,
-  type AccessOutput,
   allowsAccess,
+  type EncodedCall,
   EXEC_LABEL,
 } from '../../../shared/model/tasks/task-access.ts';
 import { Code, hasCode, RpcError } from '../../../shared/rpc/errors.ts';
-import type { Duplex, ServiceClient } from '../../../shared/rpc/service.ts';
+import { type Duplex, Encoded, type ServiceClient } from '../../../shared/rpc/service.ts';
 import type { AccessRequest, AccessResponse } from '../../../shared/wire/gen/access.ts';
 import { NodeStatusState, TaskState } from '../../../shared/wire/gen/types.ts';
 import { nodeName } from '../../cluster/link/no-link.ts';
@@ -28,7 +27,7 @@ export type TaskAccessOptions = {
 
 type Target = { readonly nodeId: string; readonly name: string; readonly isDown: boolean };
 
-function targetOf({ store }: TaskAccessOptions, { kind, start: { taskId } }: AccessCall): Target {
+function targetOf({ store }: TaskAccessOptions, { kind, start: { taskId } }: EncodedCall): Target {
   return store.view((view) => {
     const task = view.tasks.get(taskId);
     if (task === undefined) throw new RpcError(Code.NOT_FOUND, `task ${taskId} not found`);
@@ -72,7 +71,7 @@ async function clientFor(
   return links.client(nodeId, 'NodeAccess');
 }
 
-async function* passOn(options: TaskAccessOptions, call: AccessCall): AccessOutput {
+async function* passOn(options: TaskAccessOptions, call: EncodedCall): AsyncGenerator<Uint8Array> {
   const target = targetOf(options, call);
   const client = await clientFor(options.links, target, call.signal);
   if (call.start.checkOnly) return;
@@ -83,7 +82,7 @@ async function* passOn(options: TaskAccessOptions, call: AccessCall): AccessOutp
     stream.cancel();
   });
   try {
-    yield* stream.responses;
+    yield* stream.encodedResponses;
   } catch (error) {
     if (badInput !== undefined || !(error instanceof RpcError)) throw badInput ?? error;
     throw new RpcError(error.code, `node ${target.name}: ${error.message}`, { cause: error });
@@ -92,16 +91,16 @@ async function* passOn(options: TaskAccessOptions, call: AccessCall): AccessOutp
 
 /** Rejects only for a failure of the input. If the node ends the call, its responses have the reason. */
 async function sendInput(
-  { start, input }: AccessCall,
+  { start, input }: EncodedCall,
   stream: Duplex<AccessRequest, AccessResponse>,
 ): Promise<void> {
-  const send = (request: Partial<AccessRequest>): Promise<boolean> =>
+  const send = (request: Partial<AccessRequest> | Encoded): Promise<boolean> =>
     stream.write(request).then(
       () => true,
       () => false,
     );
   if (!(await send({ start }))) return;
-  for await (const request of input) if (!(await send(request))) return;
+  for await (const bytes of input) if (!(await send(new Encoded(bytes)))) return;
   stream.end();
 }
 

@@ -34,7 +34,8 @@ async function* copyFrom(container: Docker.Container, { start, signal }: AccessC
   const { path } = start;
   const archive = await callOptional(() => container.getArchive({ path, abortSignal: signal }));
   if (archive === undefined) throw missing(path);
-  for await (const data of archive) yield { data: Buffer.from(data) };
+  for await (const data of archive)
+    yield { data: Buffer.isBuffer(data) ? data : Buffer.from(data) };
 }
 
 /** `linkTarget` is absolute, and empty for anything but a link. */

@@ -18,6 +18,10 @@ export type AccessOutput = AsyncIterable<Partial<AccessResponse>>;
 /** Carries out a call. It produces output only as fast as it is read. Error messages are for the user. */
 export type Access = (call: AccessCall) => AccessOutput;
 
+/** A call as managers and main threads pass it on: its `AccessRequest`s and `AccessResponse`s stay encoded. */
+export type EncodedCall = Omit<AccessCall, 'input'> & { readonly input: AsyncIterable<Uint8Array> };
+export type EncodedAccess = (call: EncodedCall) => AsyncIterable<Uint8Array>;
+
 export const ACCESS_LIMITS = {
   /** Of the data in one request. */
   chunkBytes: 64 << 10,
