@@ -11,7 +11,13 @@ import type { RequestQueue } from './request-queue.ts';
 import { Code, RpcError } from '../../../shared/rpc/errors.ts';
 import { statusOf } from './status.ts';
 import type { LiveCalls } from './live-calls.ts';
-import type { AnyHandler, Relay, RelayContext, Requests } from './service.ts';
+import {
+  type AnyHandler,
+  type Relay,
+  type RelayContext,
+  type Requests,
+  requestsFrom,
+} from './service.ts';
 import { Encoded, type Method } from '../../../shared/rpc/service.ts';
 
 /** The part of a gRPC call that all call types share. */
@@ -69,14 +75,10 @@ export function decode(method: Method, bytes: Buffer): unknown {
   }
 }
 
-export const decoded = (method: Method, requests: AsyncIterable<Buffer>): Requests<unknown> => ({
-  async *[Symbol.asyncIterator]() {
-    for await (const bytes of requests) yield decode(method, bytes);
-  },
-  async *withBytes() {
+export const decoded = (method: Method, requests: AsyncIterable<Buffer>): Requests<unknown> =>
+  requestsFrom(async function* () {
     for await (const bytes of requests) yield { message: decode(method, bytes), bytes };
-  },
-});
+  });
 
 /** Reads a call's request headers. */
 export const headerOf =

@@ -34,8 +34,15 @@ export type Received<T> = { readonly message: T; readonly bytes: Uint8Array };
 /** The input of a client stream, which can be read once. */
 export type Requests<T> = AsyncIterable<T> & {
   /** For a relay, which checks each message and passes on its bytes. */
-  withBytes(): AsyncIterator<Received<T>>;
+  withBytes(): AsyncIterableIterator<Received<T>>;
 };
+
+export const requestsFrom = <T>(withBytes: Requests<T>['withBytes']): Requests<T> => ({
+  withBytes,
+  async *[Symbol.asyncIterator]() {
+    for await (const { message } of withBytes()) yield message;
+  },
+});
 
 type MaybePromise<T> = T | Promise<T>;
 

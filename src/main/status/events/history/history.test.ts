@@ -2,11 +2,11 @@ import assert from 'node:assert/strict';
 import { mkdtempDisposable } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { Readable } from 'node:stream';
 import { test } from 'node:test';
 import type { HistoryEvent } from '../../../../shared/wire/gen/events.ts';
 import { Node, Task } from '../../../../shared/wire/gen/objects.ts';
 import { SERVICES } from '../../../../shared/wire/gen/services.ts';
+import { requestsFrom } from '../../../cluster/rpc/service.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
 import { eventLine } from '../../../cli/present/events.ts';
 import { silentLog } from '../../../log.ts';
@@ -123,7 +123,10 @@ test('[EVT11] an exec is recorded with its task and command', async () => {
   }).methods;
   const start = { taskId: 't2', command: ['sh', '-c', 'echo hi'], env: ['A=private'] };
   const requests = [{ start }, { data: 'x' }];
-  const received = await watched?.handler(Readable.from(requests), { ...CALLER, token: 'ana' }, {});
+  const input = requestsFrom(async function* () {
+    for (const message of requests) yield { message, bytes: new Uint8Array() };
+  });
+  const received = await watched?.handler(input, { ...CALLER, token: 'ana' }, {});
   assert.deepEqual(received, requests);
   const lines = await manager.lines();
   assert.deepEqual(

@@ -12,7 +12,14 @@ import { authorOf } from '../../../cluster/rpc/author.ts';
 import type { Caller, Peer } from '../../../cluster/rpc/authorise.ts';
 import { one, toBuffer } from '../../../cluster/rpc/calls.ts';
 import { LOCAL_ADDRESS } from '../../../cluster/rpc/local-calls.ts';
-import type { AnyHandler, Implementation, Relay } from '../../../cluster/rpc/service.ts';
+import {
+  type AnyHandler,
+  type Implementation,
+  type Received,
+  type Relay,
+  type Requests,
+  requestsFrom,
+} from '../../../cluster/rpc/service.ts';
 import type { Store } from '../../../cluster/store/transaction.ts';
 import type { View } from '../../../cluster/store/view.ts';
 import { aboutTask, type ChangeContext, clipped, taskName } from './changes.ts';
@@ -114,6 +121,21 @@ function decoded(codec: Method['request'], bytes: Uint8Array | undefined): unkno
   }
 }
 
+function noticingFirst(
+  requests: Requests<unknown>,
+  onFirst: (request: unknown) => void,
+): Requests<unknown> {
+  async function* withBytes(): AsyncGenerator<Received<unknown>> {
+    let isFirst = true;
+    for await (const received of requests.withBytes()) {
+      if (isFirst) onFirst(received.message);
+      isFirst = false;
+      yield received;
+    }
+  }
+  return requestsFrom(withBytes);
+}
+
 export class RequestRecorder {
   readonly #options: RequestRecorderOptions;
 
@@ -167,20 +189,11 @@ export class RequestRecorder {
       const fields = fieldsOf(request);
       if (fields['checkOnly'] !== true) this.#record({ ...this.#describe(method, fields), by });
     };
-    async function* recorded(
-      requests: AsyncIterable<unknown>,
-      caller: Caller,
-      call: unknown,
-    ): AsyncGenerator {
-      let isFirst = true;
-      for await (const request of requests) {
-        if (isFirst) record(request, caller, call);
-        isFirst = false;
-        yield request;
-      }
-    }
     return (request, caller, third) => {
-      if (isStream(request)) return handler(recorded(request, caller, third), caller, third);
+      if (isStream(request)) {
+        const requests = noticingFirst(request, (first) => record(first, caller, third));
+        return handler(requests, caller, third);
+      }
       record(request, caller, third);
       return handler(request, caller, third);
     };
@@ -240,5 +253,5 @@ export class RequestRecorder {
   }
 }
 
-const isStream = (value: unknown): value is AsyncIterable<unknown> =>
+const isStream = (value: unknown): value is Requests<unknown> =>
   isRecord(value) && Symbol.asyncIterator in value;
