@@ -11,11 +11,11 @@ export const joinBytes = (parts: readonly Uint8Array[]): Uint8Array =>
 export class Batcher<T> {
   readonly #bytesMax: number;
   readonly #send: (items: readonly T[]) => void | Promise<void>;
-  #items: T[] = [];
+  readonly #items: T[] = [];
   #bytes = 0;
+  /** Resolves when the current items have begun to be sent. Undefined until that is asked for. */
+  #taken: Promise<unknown> | undefined;
   #sent = Promise.resolve();
-  /** Whether `#sent` has yet to take its items. */
-  #isQueued = false;
   #hasFailed = false;
 
   /** Only a batch of a single item is larger than `bytesMax`. */
@@ -26,11 +26,10 @@ export class Batcher<T> {
 
   /** Waits while the item does not fit. @throws the error of an earlier batch */
   async add(item: T, bytes: number): Promise<void> {
-    while (this.#hasFailed || (this.#items.length > 0 && this.#bytes + bytes > this.#bytesMax))
-      await this.flush();
+    if (this.#hasFailed) await this.#sent;
+    while (this.#items.length > 0 && this.#bytes + bytes > this.#bytesMax) await this.#sendNext();
     this.#bytes += bytes;
-    // The next `add` or `flush` throws its error.
-    if (this.#items.push(item) === 1) setImmediate(() => void this.flush().catch(() => undefined));
+    if (this.#items.push(item) === 1) setImmediate(() => void this.#sendNext());
   }
 
   /** Adds bytes that may be split anywhere, so that they fill the batches. */
@@ -45,22 +44,19 @@ export class Batcher<T> {
 
   /** Resolves when all items are sent. @throws the error of any batch */
   flush(): Promise<void> {
-    if (!this.#isQueued) this.#sent = this.#sent.then(() => this.#sendItems());
-    this.#isQueued = true;
+    void this.#sendNext();
     return this.#sent;
   }
 
-  async #sendItems(): Promise<void> {
-    const items = this.#items;
-    this.#isQueued = false;
-    if (items.length === 0) return;
-    this.#items = [];
-    this.#bytes = 0;
-    try {
-      await this.#send(items);
-    } catch (error) {
-      this.#hasFailed = true;
-      throw error;
-    }
+  #sendNext(): Promise<unknown> {
+    if (this.#taken !== undefined) return this.#taken;
+    const taken = this.#sent.then(() => {
+      this.#taken = undefined;
+      this.#bytes = 0;
+      return this.#items.splice(0);
+    });
+    this.#sent = taken.then((items) => (items.length > 0 ? this.#send(items) : undefined));
+    this.#sent.catch(() => (this.#hasFailed = true));
+    return (this.#taken = taken);
   }
 }
