@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { LaneError } from './lane-error.ts';
-import type { RingReader, RingWriter } from './ring.ts';
+import { ALIGN_BYTES, type RingReader, type RingWriter } from './ring.ts';
 
 /** Tag bit: more parts of this frame follow. The other two bits belong to the layer above. */
 const MORE = 1;
@@ -19,7 +19,7 @@ export class FrameWriter {
 
   constructor(ring: RingWriter) {
     this.#ring = ring;
-    this.#partBytes = ring.frameBytesMax >>> 1;
+    this.#partBytes = (ring.frameBytesMax >>> 1) & ~(ALIGN_BYTES - 1);
   }
 
   /**

@@ -34,8 +34,8 @@ test('a frame comes out as it went in, with its tag', () => {
   const reader = new RingReader(at);
   assert.equal(reader.peekLength(), -1);
   assert.ok(writer.tryWrite(bytesOf(5, 1), 7));
-  assert.equal(writer.depthBytes, 12);
-  assert.equal(reader.depthBytes, 12);
+  assert.equal(writer.depthBytes, 16);
+  assert.equal(reader.depthBytes, 16);
   assert.deepEqual(takeOne(reader), { bytes: bytesOf(5, 1), tag: 7 });
   assert.equal(reader.peekLength(), -1);
   assert.equal(writer.depthBytes, 0);

@@ -1,7 +1,7 @@
 /**
  * A single-producer, single-consumer byte queue in a SharedArrayBuffer.
  *
- * Frames are length-prefixed and padded to four bytes. `head` counts the bytes published and `tail`
+ * Frames are length-prefixed and padded to eight bytes. `head` counts the bytes published and `tail`
  * the bytes consumed, both modulo 2^32 and on separate cache lines, so the threads never write the
  * same line. The producer copies a frame in and then advances `head`; the consumer copies it out
  * and then advances `tail`. Neither sees a partial frame or keeps a view of the shared memory. A
@@ -12,6 +12,8 @@ import assert from 'node:assert/strict';
 /** Two cache lines, because CPUs fetch 64-byte lines in pairs. */
 const LINE_WORDS = 32;
 const WORD_BYTES = 4;
+/** Also the size of a prefix. Shared memory is copied byte by byte unless both sides are aligned alike. */
+export const ALIGN_BYTES = 8;
 
 const HEAD = 0;
 const STALLS = 1;
@@ -46,7 +48,7 @@ export type RingLocation = {
 
 /** Bytes that a frame of `length` takes in a ring: its prefix, itself and its padding. */
 function frameBytes(length: number): number {
-  return WORD_BYTES + ((length + WORD_BYTES - 1) & ~(WORD_BYTES - 1));
+  return ALIGN_BYTES + ((length + ALIGN_BYTES - 1) & ~(ALIGN_BYTES - 1));
 }
 
 type Views = {
@@ -82,7 +84,7 @@ export class RingWriter {
     this.#capacity = place.capacityBytes;
     this.#views = viewsOf(place);
     // Half the ring, so that a consumer that has emptied half of it has always made enough room.
-    this.frameBytesMax = this.#capacity / 2 - WORD_BYTES;
+    this.frameBytesMax = this.#capacity / 2 - ALIGN_BYTES;
     this.#head = Atomics.load(this.#views.words, HEAD);
     this.#knownTail = Atomics.load(this.#views.words, TAIL);
   }
@@ -122,7 +124,7 @@ export class RingWriter {
     const { words, dataWords, data } = this.#views;
     const mask = this.#capacity - 1;
     dataWords[(this.#head & mask) >>> 2] = length | (tag << LENGTH_BITS);
-    const at = (this.#head + WORD_BYTES) & mask;
+    const at = (this.#head + ALIGN_BYTES) & mask;
     const first = this.#capacity - at;
     if (length <= first) {
       data.set(frame, at);
@@ -181,7 +183,7 @@ export class RingReader {
     const length = this.peekLength();
     assert(length >= 0, 'take from an empty ring');
     const { words, data } = this.#views;
-    const at = (this.#tail + WORD_BYTES) & (this.#capacity - 1);
+    const at = (this.#tail + ALIGN_BYTES) & (this.#capacity - 1);
     const first = this.#capacity - at;
     if (length <= first) {
       target.set(data.subarray(at, at + length), offset);
