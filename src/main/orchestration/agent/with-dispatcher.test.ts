@@ -160,7 +160,7 @@ describe('agents with a dispatcher', () => {
     controllers.onCredit = send;
     send();
     await first;
-    for (let before = 0; before !== sent; await sleep(200)) before = sent;
+    for (let seen = 0; seen !== sent; await sleep(200)) seen = sent;
     assert.ok(sent * LOG_BATCH_BYTES < 4 << 20, `${sent} batches were accepted`);
     const rest = await Array.fromAsync({ [Symbol.asyncIterator]: () => reader });
     assert.equal(rest.length, total - 1);

@@ -24,10 +24,10 @@ const prefixOf = ({ of }: Line): string => `${of.context.taskId} | `;
 const timeOf = ({ of: { timestamp } }: Line): number =>
   (timestamp?.seconds ?? 0) * 1e9 + (timestamp?.nanos ?? 0);
 
-test('the pieces contain what printing each line would, in a stable order', () => {
+test('the pieces contain what printing each line would, in a stable order', async () => {
   const rounds = fc.array(fc.tuple(lines, fc.constantFrom('time', 'arrival')), { maxLength: 3 });
-  fc.assert(
-    fc.property(rounds, (all) => {
+  await fc.assert(
+    fc.asyncProperty(rounds, async (all) => {
       const printed = new PrintedLines(prefixOf);
       for (const [added, order] of all) {
         for (const line of added) printed.add(line);

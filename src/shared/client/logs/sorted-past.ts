@@ -34,6 +34,14 @@ export async function* sortedPast<In, Out>(
 ): AsyncGenerator<Out> {
   const batches = source[Symbol.asyncIterator]();
   let heldBytes = 0;
+  function* hold(lines: readonly In[]): Generator<Out> {
+    for (const line of lines) {
+      heldBytes += held.add(line);
+      if (heldBytes <= SORTED_BYTES_MAX) continue;
+      yield* held.take('time');
+      heldBytes = 0;
+    }
+  }
   let endMs: number | undefined;
   let next = batches.next();
   try {
@@ -41,12 +49,7 @@ export async function* sortedPast<In, Out>(
       const batch = await (endMs === undefined ? next : within(PAST.pauseMs, next));
       if (batch.done === true) break;
       if (follow) endMs ??= performance.now() + PAST.longestMs;
-      for (const line of batch.value) {
-        heldBytes += held.add(line);
-        if (heldBytes <= SORTED_BYTES_MAX) continue;
-        yield* held.take('time');
-        heldBytes = 0;
-      }
+      yield* hold(batch.value);
       next = batches.next();
     }
   } catch (error) {

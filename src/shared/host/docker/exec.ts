@@ -13,7 +13,7 @@ import { CAUSE_WORDS } from '../../model/tasks/task-cause.ts';
 import { AccessStart, type TerminalSize } from '../../wire/gen/access.ts';
 import { feed } from '../tasks/access-streams.ts';
 import { call, callOptional, EngineError, ignoring } from './calls.ts';
-import { frames } from './logs.ts';
+import { FrameParts } from './logs.ts';
 import { withTail } from './output-tail.ts';
 import { enter, leaveWhenStarted } from './pause-gate.ts';
 
@@ -153,8 +153,10 @@ export async function* converse(
   });
   if (terminal === undefined) {
     if (stdin) void feed(access, socket).then(() => socket.end());
-    for await (const { stream, data } of frames(chunks)) {
-      yield stream === 'stdout' ? { data } : { errorData: data };
+    const parts = new FrameParts();
+    for await (const chunk of chunks) {
+      for (const { stream, data } of parts.of(chunk))
+        yield stream === 'stdout' ? { data } : { errorData: data };
     }
     return;
   }

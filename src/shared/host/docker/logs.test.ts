@@ -1,9 +1,10 @@
 import assert from 'node:assert/strict';
 import { Readable } from 'node:stream';
 import { test } from 'node:test';
+import { fc } from '../../../../test/support/fast-check.ts';
 import { MockEngine } from '../../../../test/support/mock-engine.ts';
 import { engineClient } from './client.ts';
-import { containerLogs, ttyFrames } from './logs.ts';
+import { containerLogs, timestampOfText, ttyFrames } from './logs.ts';
 
 const TIME = '2026-01-02T03:04:05.000000006Z';
 
@@ -20,6 +21,19 @@ test('[EXE9] the log of a TTY is cut into lines and pieces, however it arrives',
     );
     assert.deepEqual(read, [...sent.map((text) => text.replace('\r', '')), `${TIME} prompt> `]);
   }
+});
+
+test('a time in UTC is read as the same time with an offset', async () => {
+  const times = fc.tuple(fc.nat(2 ** 32), fc.nat(999_999_999));
+  await fc.assert(
+    fc.asyncProperty(times, async ([seconds, nanos]) => {
+      const whole = new Date(seconds * 1000).toISOString().slice(0, 20);
+      for (const zone of ['Z', '+00:00']) {
+        const text = `${whole}${String(nanos).padStart(9, '0')}${zone}`;
+        assert.deepEqual(timestampOfText(text), { seconds, nanos });
+      }
+    }),
+  );
 });
 
 test('a log is streamed even if it is not followed, and a signal ends it', async () => {

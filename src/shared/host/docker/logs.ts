@@ -76,21 +76,46 @@ function openLog(
 
 type Frame = { readonly stream: LogRecord['stream']; readonly data: Buffer };
 
-/** Splits a stream into frames: stream number, three zeros, length (big-endian), data. */
-export async function* frames(stream: AsyncIterable<unknown>): AsyncGenerator<Frame> {
-  let rest: Buffer = Buffer.alloc(0);
-  for await (const chunk of stream) {
-    const bytes = Buffer.isBuffer(chunk) ? chunk : Buffer.from(String(chunk));
-    rest = rest.length === 0 ? bytes : Buffer.concat([rest, bytes]);
-    let at = 0;
-    while (rest.length - at >= HEADER_BYTES) {
-      const end = at + HEADER_BYTES + rest.readUInt32BE(at + 4);
-      if (end > rest.length) break;
-      const data = rest.subarray(at + HEADER_BYTES, end);
-      yield { stream: rest[at] === 2 ? 'stderr' : 'stdout', data };
-      at = end;
+/** Reads frames (stream number, three zeros, length in big-endian, data) in the parts in which they arrive. */
+export class FrameParts {
+  readonly #header = Buffer.alloc(HEADER_BYTES);
+  #headerBytes = 0;
+  /** Of the current frame's data. */
+  #missingBytes = 0;
+
+  /** The parts are views of `chunk`. */
+  *of(chunk: Buffer): Generator<Frame & { readonly isLast: boolean }> {
+    const header = this.#header;
+    for (let at = 0; at < chunk.length;) {
+      while (this.#headerBytes < HEADER_BYTES) {
+        if (at === chunk.length) return;
+        header[this.#headerBytes++] = chunk[at++]!;
+        if (this.#headerBytes === HEADER_BYTES) this.#missingBytes = header.readUInt32BE(4);
+      }
+      const data = chunk.subarray(at, at + this.#missingBytes);
+      at += data.length;
+      this.#missingBytes -= data.length;
+      const isLast = this.#missingBytes === 0;
+      if (isLast) this.#headerBytes = 0;
+      yield { stream: header[0] === 2 ? 'stderr' : 'stdout', data, isLast };
     }
-    rest = rest.subarray(at);
+  }
+}
+
+/** Splits a stream into whole frames. */
+export async function* frames(source: AsyncIterable<unknown>): AsyncGenerator<Frame> {
+  const parts = new FrameParts();
+  const begun: Buffer[] = [];
+  for await (const chunk of source) {
+    const bytes = Buffer.isBuffer(chunk) ? chunk : Buffer.from(String(chunk));
+    for (const { stream, data, isLast } of parts.of(bytes)) {
+      if (!isLast) begun.push(data);
+      else
+        yield {
+          stream,
+          data: begun.length === 0 ? data : Buffer.concat([...begun.splice(0), data]),
+        };
+    }
   }
 }
 
@@ -136,8 +161,22 @@ function recordOf({ stream, data }: Frame): LogRecord {
 
 const TIME = /^(.*?)(?:\.(\d+))?(Z|[+-]\d\d:\d\d)$/;
 
+const USUAL_TIME = /^[2-9]\d{3}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{9}Z$/;
+
+/** For the form that almost every line has. `Date.parse` is slow. */
+function usualTimestampOf(text: string): Timestamp {
+  const at = (from: number, to: number): number => {
+    let value = 0;
+    for (let index = from; index < to; index += 1) value = value * 10 + text.charCodeAt(index) - 48;
+    return value;
+  };
+  const ms = Date.UTC(at(0, 4), at(5, 7) - 1, at(8, 10), at(11, 13), at(14, 16), at(17, 19));
+  return { seconds: ms / 1000, nanos: at(20, 29) };
+}
+
 /** Parses `2026-01-02T03:04:05.123456789Z`. Some log drivers use the host's local time, with an offset. */
 export function timestampOfText(text: string): Timestamp {
+  if (USUAL_TIME.test(text)) return usualTimestampOf(text);
   const [, whole = '', fraction = '', zone = 'Z'] = TIME.exec(text) ?? [];
   return {
     seconds: Math.floor(Date.parse(`${whole}${zone}`) / 1000),

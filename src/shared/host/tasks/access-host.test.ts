@@ -8,14 +8,22 @@ import type { Access } from '../../model/tasks/task-access.ts';
 import { AccessResponse } from '../../wire/gen/access.ts';
 import { accessHandler } from './access-host.ts';
 
+const laneTo = <T>(receive: (message: T) => void) => ({
+  send(message: T): boolean {
+    const copy = structuredClone(message);
+    queueMicrotask(() => receive(copy));
+    return true;
+  },
+});
+
 /** The responses to one call, as the main thread gets them. */
 async function* responsesOf(access: Access): AsyncGenerator<AccessResponse, void> {
   const caller: Caller<AccessCalls> = new Caller(
-    { send: (message) => (queueMicrotask(() => responder.receive(message)), true) },
+    laneTo((message) => responder.receive(message)),
     () => new Error('stopped'),
   );
   const responder = new Responder<AccessCalls>(
-    { send: (message) => (queueMicrotask(() => caller.receive(message)), true) },
+    laneTo((message) => caller.receive(message)),
     { access: accessHandler(access) },
     { failureOf: messageOnly },
   );
