@@ -3,6 +3,7 @@
  */
 import type { X509Certificate } from 'node:crypto';
 import { hostPort } from '../../../shared/kit/host-port.ts';
+import type { EncodedAccess } from '../../../shared/model/tasks/task-access.ts';
 import type { Env } from '../../../shared/kit/env.ts';
 import type { SharedStoreIndex } from '../../../shared/lanes/store-index.ts';
 import { RaftMember } from '../../../shared/wire/gen/raft.ts';
@@ -76,6 +77,8 @@ export type ManagerOptions = {
   readonly httpListener?: (() => GetListenerResponse) | undefined;
   /** The tasks that should run on this node and do not, with the causes. */
   readonly stoppedTasks?: (() => readonly string[]) | undefined;
+  /** Exec, copy and port forwarding for this node's own tasks. */
+  readonly ownAccess?: (() => EncodedAccess | undefined) | undefined;
   /** The volumes on this node whose leases have ended. */
   readonly fencedVolumes?: (() => readonly string[]) | undefined;
   /** The message about an address that this host no longer has. */

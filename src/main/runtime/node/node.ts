@@ -245,6 +245,7 @@ export class Node {
       settings,
       stoppedTasks: () => this.#worker?.reboot?.stoppedTasks() ?? [],
       fencedVolumes: () => this.#worker?.leases.expired ?? [],
+      ownAccess: () => this.#worker?.execution.access,
       lostAddress: () => this.#addresses.problem,
       explain: (error) => this.#addresses.explain(error, listenAddress(this.#options)),
       httpListener: this.console?.describe,

@@ -1,6 +1,7 @@
 /** From the client library to a process, through a manager, a link and a controller thread. */
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import {
   existsSync,
@@ -84,15 +85,18 @@ async function settled(count: () => number): Promise<number> {
   }
 }
 
-async function startShell(script: string, caller: WithAccess = cluster) {
+async function startShell(script: string, caller: WithAccess = cluster, id = taskId) {
   const stream = new TaskStream(caller, 'Exec', {
-    taskId,
+    taskId: id,
     command: ['sh', '-c', `echo $$; ${script}`],
   });
   const rest = stream.output();
   const { value } = await rest.next();
   return { stream, rest, pid: Number.parseInt(Buffer.from(value?.data ?? []).toString(), 10) };
 }
+
+const writtenBy = (pid: number): number =>
+  Number(/wchar: (\d+)/.exec(readFileSync(`/proc/${pid}/io`, 'utf8'))?.[1]);
 
 const at = (path: string): string => join(directory, path);
 
@@ -139,6 +143,41 @@ after(async () => {
   rmSync(directory, { recursive: true, force: true });
 });
 
+test("[ACC2] [ACC3] a task on the manager's own node is reached under the same rules", async (t) => {
+  mkdirSync(at('sole'));
+  const sole = new Nodes(at('sole'), STEADY_LEADER);
+  await sole.start('s', undefined, 0, {
+    executor: { kind: 'process', stateDir: at('sole/tasks') },
+  });
+  t.after(async () => {
+    await sole.nodes.get('s')?.leave();
+    await sole.stop('s');
+  });
+  using own = connect(sole.socket('s'));
+  const value = { image: 'none', command: ['sleep', '1000'] };
+  await own.control.CreateService({
+    spec: {
+      annotations: { name: 'own' },
+      task: { runtime: { case: 'container', value } },
+      mode: { case: 'replicated', value: { replicas: 1n } },
+    },
+  });
+  const { id } = await until('the task runs', WAIT_MS, () => findRunningTask(own.control, 'own'));
+  const [input, chunks] = [randomBytes(1_000_000), Array<Uint8Array>()];
+  const onOutput = (_: string, data: Uint8Array): void => void chunks.push(data);
+  assert.equal(await execInTask(own, id, { command: ['cat'], stdin: [input], onOutput }), 0);
+  assert.ok(input.equals(Buffer.concat(chunks)));
+  await assert.rejects(execInTask(own, id, { command: ['id'], user: 'root', onOutput }), {
+    code: Code.FAILED_PRECONDITION,
+    message: /^node s: .*only as the task's user/,
+  });
+
+  const { stream, pid } = await startShell('exec yes', own, id);
+  assert.ok((await settled(() => writtenBy(pid))) < BUFFERED_MAX);
+  stream.close();
+  await until('the command has ended', WAIT_MS, () => !isAlive(pid));
+});
+
 // Awaited subtests keep their order when tests are shuffled: the last one removes the node.
 test('access to a task', async (t) => {
   await t.test(
@@ -164,9 +203,7 @@ test('access to a task', async (t) => {
     '[ACC3] [ACC2] unread output stops its command only, and a hang-up ends it',
     async () => {
       const { stream, pid } = await startShell('exec yes');
-      const written = (): number =>
-        Number(/wchar: (\d+)/.exec(readFileSync(`/proc/${pid}/io`, 'utf8'))?.[1]);
-      assert.ok((await settled(written)) < BUFFERED_MAX);
+      assert.ok((await settled(() => writtenBy(pid))) < BUFFERED_MAX);
       assert.equal(await output('echo', 'beside'), 'beside\n');
       stream.close();
       await until('the command has ended', WAIT_MS, () => !isAlive(pid));

@@ -4,9 +4,10 @@ import { Code, RpcError } from '../../../shared/rpc/errors.ts';
 import { implement, type Implementation } from '../../cluster/rpc/service.ts';
 import { accessHandlers } from './handlers.ts';
 
-export function nodeAccess(access: EncodedAccess): Implementation {
+/** Limits the node's open calls, and gives their errors a status. */
+export function limitedAccess(access: EncodedAccess): EncodedAccess {
   let open = 0;
-  const handlers = accessHandlers(async function* (call) {
+  return async function* (call) {
     if (open >= ACCESS_LIMITS.callsPerNode) {
       const text = `it already has ${open} exec, cp and port-forward streams; close some first`;
       throw new RpcError(Code.RESOURCE_EXHAUSTED, text);
@@ -20,6 +21,9 @@ export function nodeAccess(access: EncodedAccess): Implementation {
     } finally {
       open -= 1;
     }
-  });
-  return implement('NodeAccess', handlers);
+  };
 }
+
+/** @param access the result of `limitedAccess` */
+export const nodeAccess = (access: EncodedAccess): Implementation =>
+  implement('NodeAccess', accessHandlers(access));

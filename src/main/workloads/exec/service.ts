@@ -1,6 +1,7 @@
 /** The `TaskAccess` service. Every manager answers it from its own store and links, without the leader. */
 import {
   allowsAccess,
+  type EncodedAccess,
   type EncodedCall,
   EXEC_LABEL,
 } from '../../../shared/model/tasks/task-access.ts';
@@ -23,6 +24,8 @@ export type TaskAccessOptions = {
   readonly links: NodeLinks;
   /** Whether a node with a manager's certificate has been demoted or removed. */
   readonly hasLostAccess: (nodeId: string) => boolean;
+  /** For the manager's own node, whose link would only encrypt the data and decrypt it again. */
+  readonly directAccess: (nodeId: string) => EncodedAccess | undefined;
 };
 
 type Target = { readonly nodeId: string; readonly name: string; readonly isDown: boolean };
@@ -75,13 +78,15 @@ async function* passOn(options: TaskAccessOptions, call: EncodedCall): AsyncGene
   const target = targetOf(options, call);
   const client = await clientFor(options.links, target, call.signal);
   if (call.start.checkOnly) return;
-  const stream = client[call.kind]({ signal: call.signal });
+  const direct = options.directAccess(target.nodeId);
   let badInput: unknown;
-  sendInput(call, stream).catch((error: unknown) => {
-    badInput = error;
-    stream.cancel();
-  });
   try {
+    if (direct !== undefined) return yield* direct(call);
+    const stream = client[call.kind]({ signal: call.signal });
+    sendInput(call, stream).catch((error: unknown) => {
+      badInput = error;
+      stream.cancel();
+    });
     yield* stream.encodedResponses;
   } catch (error) {
     if (badInput !== undefined || !(error instanceof RpcError)) throw badInput ?? error;

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import manifest from '../../../../../package.json' with { type: 'json' };
 import type { CompanionThreadData } from '../../../../shared/lanes/companion.ts';
 import { IMAGE_STORE } from '../../../../shared/model/images/stored-images.ts';
-import { nodeAccess } from '../../../workloads/exec/node.ts';
+import { limitedAccess, nodeAccess } from '../../../workloads/exec/node.ts';
 import type { NodeIdentity } from '../../../cluster/ca/security-context.ts';
 import { EnginePulls } from '../../../workloads/images/pulled/engine-pulls.ts';
 import { engineImagesService } from '../../../workloads/images/pulled/service.ts';
@@ -77,7 +77,7 @@ export class Membership {
     const tasks = new EngineTasks({ assigned, telemetry, mesh: thread, pulls });
     this.#links = new ManagerLinks({
       services: [
-        nodeAccess(thread.access),
+        nodeAccess(limitedAccess(thread.access)),
         ...nodeLogServices(telemetry),
         nodeUsageService(telemetry),
         engineImagesService({ ...images, disks: () => telemetry.disks.read() }),

@@ -6,7 +6,8 @@ import type { RunningContainer } from '../../../../shared/lanes/telemetry.ts';
 import type { Bridge, NamedTask } from '../../../../shared/model/networks/named-tasks.ts';
 import { IMAGE_STORE } from '../../../../shared/model/images/stored-images.ts';
 import type { ExecutorChoice } from '../../../../shared/lanes/tasks.ts';
-import { nodeAccess } from '../../../workloads/exec/node.ts';
+import type { EncodedAccess } from '../../../../shared/model/tasks/task-access.ts';
+import { limitedAccess, nodeAccess } from '../../../workloads/exec/node.ts';
 import type { AgentControllers } from '../../../orchestration/agent/agent.ts';
 import type { Dependencies } from '../../../orchestration/agent/dependencies.ts';
 import { noControllers } from '../../../orchestration/agent/no-controllers.ts';
@@ -43,6 +44,7 @@ const NO_STANDBYS = {
 
 export class WorkerExecution {
   controllers: TaskThreads | undefined;
+  access: EncodedAccess | undefined;
   volumes: VolumeAgent | undefined;
   volumeWork: VolumeWork | undefined;
   /** The Docker Engine that runs this node's tasks, if one does. */
@@ -121,13 +123,14 @@ export class WorkerExecution {
     });
     if (executor.kind === 'docker') threads.fences.set(await leases.open());
     this.controllers = threads;
+    const access = (this.access = limitedAccess(threads.access));
     await components.start({
       name: 'image endpoint',
       stop: async () => (await this.#imageEndpoint)?.stop(),
     });
     await components.start({
       name: 'controllers',
-      services: [nodeAccess(threads.access)],
+      services: [nodeAccess(access)],
       start: () => threads.start(),
       stop: () => threads.stop(),
     });
