@@ -19,6 +19,7 @@ import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { after, before, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { longTest } from '../../../../test/support/long.ts';
 import { Nodes, STEADY_LEADER } from '../../../../test/support/nodes.ts';
 import { isAlive } from '../../../../test/support/run.ts';
 import { skeinCommand } from '../../../../test/support/skein-command.ts';
@@ -143,40 +144,43 @@ after(async () => {
   rmSync(directory, { recursive: true, force: true });
 });
 
-test("[ACC2] [ACC3] a task on the manager's own node is reached under the same rules", async (t) => {
-  mkdirSync(at('sole'));
-  const sole = new Nodes(at('sole'), STEADY_LEADER);
-  await sole.start('s', undefined, 0, {
-    executor: { kind: 'process', stateDir: at('sole/tasks') },
-  });
-  t.after(async () => {
-    await sole.nodes.get('s')?.leave();
-    await sole.stop('s');
-  });
-  using own = connect(sole.socket('s'));
-  const value = { image: 'none', command: ['sleep', '1000'] };
-  await own.control.CreateService({
-    spec: {
-      annotations: { name: 'own' },
-      task: { runtime: { case: 'container', value } },
-      mode: { case: 'replicated', value: { replicas: 1n } },
-    },
-  });
-  const { id } = await until('the task runs', WAIT_MS, () => findRunningTask(own.control, 'own'));
-  const [input, chunks] = [randomBytes(1_000_000), Array<Uint8Array>()];
-  const onOutput = (_: string, data: Uint8Array): void => void chunks.push(data);
-  assert.equal(await execInTask(own, id, { command: ['cat'], stdin: [input], onOutput }), 0);
-  assert.ok(input.equals(Buffer.concat(chunks)));
-  await assert.rejects(execInTask(own, id, { command: ['id'], user: 'root', onOutput }), {
-    code: Code.FAILED_PRECONDITION,
-    message: /^node s: .*only as the task's user/,
-  });
+longTest(
+  "[ACC2] [ACC3] a task on the manager's own node is reached under the same rules",
+  async (t) => {
+    mkdirSync(at('sole'));
+    const sole = new Nodes(at('sole'), STEADY_LEADER);
+    await sole.start('s', undefined, 0, {
+      executor: { kind: 'process', stateDir: at('sole/tasks') },
+    });
+    t.after(async () => {
+      await sole.nodes.get('s')?.leave();
+      await sole.stop('s');
+    });
+    using own = connect(sole.socket('s'));
+    const value = { image: 'none', command: ['sleep', '1000'] };
+    await own.control.CreateService({
+      spec: {
+        annotations: { name: 'own' },
+        task: { runtime: { case: 'container', value } },
+        mode: { case: 'replicated', value: { replicas: 1n } },
+      },
+    });
+    const { id } = await until('the task runs', WAIT_MS, () => findRunningTask(own.control, 'own'));
+    const [input, chunks] = [randomBytes(1_000_000), Array<Uint8Array>()];
+    const onOutput = (_: string, data: Uint8Array): void => void chunks.push(data);
+    assert.equal(await execInTask(own, id, { command: ['cat'], stdin: [input], onOutput }), 0);
+    assert.ok(input.equals(Buffer.concat(chunks)));
+    await assert.rejects(execInTask(own, id, { command: ['id'], user: 'root', onOutput }), {
+      code: Code.FAILED_PRECONDITION,
+      message: /^node s: .*only as the task's user/,
+    });
 
-  const { stream, pid } = await startShell('exec yes', own, id);
-  assert.ok((await settled(() => writtenBy(pid))) < BUFFERED_MAX);
-  stream.close();
-  await until('the command has ended', WAIT_MS, () => !isAlive(pid));
-});
+    const { stream, pid } = await startShell('exec yes', own, id);
+    assert.ok((await settled(() => writtenBy(pid))) < BUFFERED_MAX);
+    stream.close();
+    await until('the command has ended', WAIT_MS, () => !isAlive(pid));
+  },
+);
 
 // Awaited subtests keep their order when tests are shuffled: the last one removes the node.
 test('access to a task', async (t) => {

@@ -8,6 +8,7 @@ import type { Pack } from 'tar-stream';
 import { TaskStream, type WithAccess } from '../../../../shared/client/access.ts';
 import { ClientError } from '../../../../shared/client/errors.ts';
 import { joinBytes } from '../../../../shared/kit/batcher.ts';
+import { ACCESS_LIMITS } from '../../../../shared/model/tasks/task-access.ts';
 import type { Copied } from './unpack.ts';
 import { wholeArchive } from './whole-archive.ts';
 
@@ -19,7 +20,7 @@ export type CopyOptions = {
   readonly signal?: AbortSignal;
 };
 
-/** The size in which files are read and archives are sent. */
+/** Smaller files are read at once, and gathered up to this size. */
 const PIECE_BYTES = 256 << 10;
 
 /** A source that ends in `/.` means the directory's content. So does one without a name of its own. */
@@ -107,7 +108,7 @@ async function* inPieces(archive: AsyncIterable<Uint8Array>): AsyncGenerator<Uin
   for await (const part of archive) {
     parts.push(part);
     length += part.length;
-    if (length < PIECE_BYTES) continue;
+    if (length < PIECE_BYTES && part.length < ACCESS_LIMITS.chunkBytes) continue;
     yield joinBytes(parts.splice(0));
     length = 0;
   }
@@ -130,7 +131,7 @@ async function addTree(pack: Pack, path: string, name: string, copied: Copied): 
     copied.bytes += content.length;
   } else if (stats.isFile()) {
     const entry = pack.entry({ ...common, type: 'file', size: stats.size });
-    await pipeline(createReadStream(path, { highWaterMark: PIECE_BYTES }), entry);
+    await pipeline(createReadStream(path), entry);
     copied.bytes += stats.size;
   } else if (stats.isSymbolicLink()) {
     const linkname = textOf(await readlink(path, 'buffer'), path);
