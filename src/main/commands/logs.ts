@@ -14,6 +14,7 @@ export class SearchLogsCommand extends LogsCommand {
     '<%= config.bin %> <%= command.id %> --stack shop --since 1h --grep timeout',
     '<%= config.bin %> <%= command.id %> --previous shop_web.2',
     '<%= config.bin %> <%= command.id %> --requests --host shop.example.com --status 5xx --since 1h',
+    '<%= config.bin %> <%= command.id %> --requests --slower-than 1s --since 1h',
   ];
 
   static override strict = false;

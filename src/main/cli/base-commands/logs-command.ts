@@ -13,6 +13,7 @@ import { sizeText } from '../../../shared/kit/size-text.ts';
 import { LOG_SEARCH } from '../../../shared/model/monitoring/log-store.ts';
 import { filterProblem } from '../../../shared/model/monitoring/request-log.ts';
 import { integerOf, SyntaxProblem } from '../../../shared/spec/syntax/problem.ts';
+import { durationMsOf } from '../../../shared/spec/syntax/quantities.ts';
 import { timeMsOf } from '../../../shared/spec/syntax/times.ts';
 import { realEnv } from '../../env.ts';
 import { projectFlags } from '../project.ts';
@@ -58,6 +59,10 @@ export const logsFlags = {
   }),
   status: Flags.string({
     description: 'With --requests, show only these statuses, e.g. 404 or 4xx,5xx',
+    dependsOn: ['requests'],
+  }),
+  'slower-than': Flags.string({
+    description: 'With --requests, show only requests that took longer than this, e.g. 1s or 250ms',
     dependsOn: ['requests'],
   }),
   previous: Flags.boolean({
@@ -106,6 +111,7 @@ function queryOf(flags: LogsFlags): LogQuery & RequestQuery {
     host: filterText('host', flags),
     path: filterText('path', flags),
     status: filterText('status', flags),
+    slowerThanMs: forFlag('slower-than', () => durationMsOf(flags['slower-than'] ?? '0')),
     previous: flags.previous,
     follow: flags.follow,
   };

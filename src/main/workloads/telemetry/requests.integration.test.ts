@@ -89,6 +89,8 @@ test('the request log of a cluster', async (t) => {
     assert.equal(await paths('shop_web', '--tail=2'), '/app/2 /app/fails');
     assert.equal(await paths('--path=/app/', '--node=m'), '/app/1');
     assert.equal((await paths('--until=1h')) + (await paths('--host=blog.test')), '');
+    assert.equal(await paths('--slower-than=1h'), '');
+    assert.equal(await paths('--slower-than=1us', '--path=/app/', '--tail=1'), '/app/fails');
     assert.match(
       (await logs('--status=404')).stdout,
       /^\S+Z -@m \| 127\.0\.0\.1 404 GET shop\.test\/other [\d.]+ms \d+B \(proxy: no route .*\)\n$/,
@@ -103,6 +105,7 @@ test('the request log of a cluster', async (t) => {
     assert.equal(stderr + (await skein('logs')).stdout, '');
     await assert.rejects(logs('typo'), /service typo not found/);
     await assert.rejects(logs('--status=bad'), /--status.* such as 404/);
+    await assert.rejects(logs('--slower-than=1'), /--slower-than.* duration/);
   });
 
   await t.test("[RQL7] the console follows, within a token's role and stack", async () => {

@@ -36,12 +36,30 @@ test('[RQL2] any bytes make one line, which is read back and can be searched for
 
 test('[RQL3] a filter matches, does not match, or is refused', () => {
   const line = Buffer.from(
-    encodeRecord({ ...BLANK, host: 'a.shop.test', path: '/api/1', status: 502 }),
+    encodeRecord({ ...BLANK, host: 'a.shop.test', path: '/api/1', status: 502, durationMs: 1000 }),
   );
   const cases = {
-    true: [{}, { host: '*.shop.test', path: '/api/' }, { statuses: ['404', '5xx'] }],
-    false: [{ host: 'shop.test' }, { host: '*.op.test' }, { path: '/1' }, { statuses: ['503'] }],
-    refused: [{ host: 'https://a' }, { path: 'api' }, { path: '/a?b' }, { statuses: ['50'] }],
+    true: [
+      {},
+      { host: '*.shop.test', path: '/api/' },
+      { statuses: ['404', '5xx'] },
+      { slowerThanMs: 999.9 },
+    ],
+    false: [
+      { host: 'shop.test' },
+      { host: '*.op.test' },
+      { path: '/1' },
+      { statuses: ['503'] },
+      { slowerThanMs: 1000 },
+    ],
+    refused: [
+      { host: 'https://a' },
+      { path: 'api' },
+      { path: '/a?b' },
+      { statuses: ['50'] },
+      { slowerThanMs: -1 },
+      { slowerThanMs: Number.NaN },
+    ],
   };
   for (const [expected, filters] of Object.entries(cases)) {
     for (const filter of filters.map((each) => RequestFilter.create(each))) {

@@ -96,7 +96,10 @@ export function decodeRecord(data: Uint8Array): RequestRecord | undefined {
 }
 
 /** Why a filter could never match, if so. */
-export function filterProblem({ host, path, statuses }: RequestFilter): string | undefined {
+export function filterProblem(filter: RequestFilter): string | undefined {
+  const { host, path, statuses, slowerThanMs } = filter;
+  if (!Number.isFinite(slowerThanMs) || slowerThanMs < 0)
+    return 'the duration must be zero or more';
   const name = host.replace(/^\*\./, '');
   if (loggedHost(name) !== name) {
     return 'the host must be a name such as shop.example.com or *.example.com, without a port';
@@ -111,12 +114,14 @@ export function filterProblem({ host, path, statuses }: RequestFilter): string |
     : 'a status must be a code such as 404, or a class such as 5xx';
 }
 
-export function recordFilter({
-  host,
-  path,
-  statuses,
-}: RequestFilter): (data: Uint8Array) => boolean {
-  if (host === '' && path === '' && statuses.length === 0) return () => true;
+export const isSlowEnough = (
+  { durationMs }: RequestRecord,
+  { slowerThanMs }: RequestFilter,
+): boolean => slowerThanMs === 0 || durationMs > slowerThanMs;
+
+export function recordFilter(filter: RequestFilter): (data: Uint8Array) => boolean {
+  const { host, path, statuses, slowerThanMs } = filter;
+  if (host === '' && path === '' && statuses.length === 0 && slowerThanMs === 0) return () => true;
   const starts = statuses.map((status) => status.replace('xx', ''));
   const hasHost = (name: string): boolean =>
     host === '' || name === host || (host.startsWith('*') && name.endsWith(host.slice(1)));
@@ -124,7 +129,7 @@ export function recordFilter({
     starts.length === 0 || starts.some((start) => status.startsWith(start));
   return (data) => {
     const record = decodeRecord(data);
-    if (record === undefined) return false;
+    if (record === undefined || !isSlowEnough(record, filter)) return false;
     return hasHost(record.host) && record.path.startsWith(path) && hasStatus(String(record.status));
   };
 }

@@ -2627,6 +2627,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['host', 'host', 1, 'string', 'optional'],
     ['path', 'path', 2, 'string', 'optional'],
     ['statuses', 'statuses', 3, 'string', 'repeated'],
+    ['slower_than_ms', 'slowerThanMs', 4, 'double', 'optional'],
   ],
   'skein.v1.SearchLogsRequest': [
     ['selector', 'selector', 1, 'skein.v1.StoredLogSelector', 'optional'],

@@ -248,9 +248,10 @@ export type RequestFilter = {
   readonly host: string;
   readonly path: string;
   readonly statuses: readonly string[];
+  readonly slowerThanMs: number;
 };
 
-const KNOWN_RequestFilter: ReadonlySet<number> = new Set([1, 2, 3]);
+const KNOWN_RequestFilter: ReadonlySet<number> = new Set([1, 2, 3, 4]);
 export const RequestFilter: Codec<RequestFilter> = {
   name: 'skein.v1.RequestFilter',
   create(init: Init<RequestFilter> = {}): RequestFilter {
@@ -258,11 +259,16 @@ export const RequestFilter: Codec<RequestFilter> = {
       host: init.host ?? '',
       path: init.path ?? '',
       statuses: [...(init.statuses ?? [])],
+      slowerThanMs: init.slowerThanMs ?? 0,
     };
   },
   encode: (message) => encodeWith(RequestFilter.write, message),
   decode: (bytes) => decodeWith('skein.v1.RequestFilter', RequestFilter.read, bytes),
   write(w: Writer, m: RequestFilter): void {
+    if (m.slowerThanMs !== 0) {
+      w.double(m.slowerThanMs);
+      w.varint(33);
+    }
     for (let i = m.statuses.length - 1; i >= 0; i -= 1) {
       w.string(m.statuses[i]!);
       w.varint(26);
@@ -280,6 +286,7 @@ export const RequestFilter: Codec<RequestFilter> = {
     let _host: string = '';
     let _path: string = '';
     const _statuses: string[] = [];
+    let _slowerThanMs: number = 0;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -292,6 +299,9 @@ export const RequestFilter: Codec<RequestFilter> = {
         case 26:
           _statuses.push(r.string());
           break;
+        case 33:
+          _slowerThanMs = r.double();
+          break;
         default:
           r.skip(tag, KNOWN_RequestFilter);
       }
@@ -300,6 +310,7 @@ export const RequestFilter: Codec<RequestFilter> = {
       host: _host,
       path: _path,
       statuses: _statuses,
+      slowerThanMs: _slowerThanMs,
     };
   },
 };
