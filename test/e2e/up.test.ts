@@ -237,24 +237,76 @@ volumes: { data: }
     },
   );
 
-  test('in the foreground: it says what to type next, and Ctrl-C stops everything', async () => {
-    const child = start(['up', file, '--executor', 'process']);
+  /** Starts `skein up` in the foreground, and waits for its welcome. */
+  async function foreground(words: readonly string[]) {
+    const child = start(['up', ...words]);
     const end = ended(child);
     let text = '';
-    const shown = new Promise<void>((resolve) => {
-      child.stdout?.on('data', (chunk) => {
-        text += String(chunk);
-        if (text.includes('Ctrl-C here to stop the cluster')) resolve();
-      });
-    });
-    await Promise.race([shown, end]);
+    for (const stream of [child.stdout, child.stderr])
+      stream?.on('data', (chunk) => (text += String(chunk)));
+    const prints = async (pattern: RegExp): Promise<RegExpExecArray> => {
+      const isOver = () => pattern.test(text) || child.exitCode !== null;
+      await until(`skein up prints ${pattern}`, 120_000, isOver);
+      return pattern.exec(text) ?? assert.fail(text);
+    };
+    await prints(/Ctrl-C here to stop the cluster/);
+    return { child, end, prints };
+  }
+
+  test('in the foreground: it outlives a worker, and Ctrl-C stops everything', async (t) => {
+    const mark = `SKEIN_TEST_UP=${process.pid}`;
+    t.after(() => killMarked(mark));
+    await writeFile(file, `${FILE(3)}    environment: [${mark}]\n`);
+    const { child, end, prints } = await foreground([file, '--executor', 'process']);
     assert.equal((await running()).length, 3);
+    const [, pid] = await prints(/kill worker-1 .*: kill -9 (\d+)\n/);
+    process.kill(Number(pid), 'SIGKILL');
+    await prints(/worker-1 has exited.*\n.* replaces web\.\d.*\n.* up \S+ --executor process\n/);
     child.kill('SIGINT');
     child.kill('SIGINT');
     const { code, stderr } = await end;
     assert.equal(code, 0, stderr);
-    assert.match(stderr, /stopping: tasks first, then workers, then the manager\nstopped\n$/);
+    assert.match(stderr, /then the manager\nstarting worker-1 once more.*\nstopped\n$/);
+    assert.deepEqual([processesOf(directory), programsWith(mark)], [[], new Map()]);
+  });
+
+  longTest('the example answers while its tasks move, and a worker starts again', async () => {
+    const hello = join(import.meta.dirname, '..', '..', 'examples', 'hello.yaml');
+    const words = [hello, '--executor', 'process', '--state-dir', join(directory, 'state')];
+    const { child, end, prints } = await foreground(words);
+    process.kill(Number((await prints(/kill -9 (\d+)/))[1]), 'SIGKILL');
+    let hasMoved = false;
+    const moving = prints(/hello_web\.\d has moved from worker-1 to worker-2/);
+    const moved = moving.finally(() => (hasMoved = true));
+    const pages: string[] = [];
+    await until('a task has moved', 120_000, async () => {
+      const request = fetch(`http://localhost:${port}`, { headers: { connection: 'close' } });
+      pages.push(await request.then((response) => response.text(), String));
+      return hasMoved;
+    });
+    await moved;
+    assert.deepEqual(
+      pages.filter((page) => !page.includes('Hello from Skein')),
+      [],
+    );
+    assert.match((await run(['up', ...words])).stderr, /starting worker-1/);
+    await prints(/worker-1 is starting again/);
+    child.kill('SIGINT');
+    assert.equal((await end).code, 0);
     assert.deepEqual(processesOf(directory), []);
+  });
+
+  longTest('the tasks of a killed manager end with the command', async (t) => {
+    const mark = `SKEIN_TEST_MANAGER=${process.pid}`;
+    t.after(() => killMarked(mark));
+    const web = `image: busybox, command: [sleep, '1000'], environment: [${mark}]`;
+    await writeFile(file, `name: e2e\nservices:\n  web: { ${web} }\n`);
+    const { end } = await foreground([file, '--executor', 'process']);
+    const { manager = assert.fail() } = (await readRecord(join(directory, '.skein/e2e'))) ?? {};
+    process.kill(manager.pid, 'SIGKILL');
+    const { code, stderr } = await end;
+    assert.match(stderr, /manager exited unexpectedly/);
+    assert.deepEqual([code, processesOf(directory), programsWith(mark)], [1, [], new Map()]);
   });
 
   longTest(

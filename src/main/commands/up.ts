@@ -13,7 +13,7 @@ import { nodeColumns } from '../cli/present/nodes.ts';
 import { nodesInOrder } from '../../shared/client/text/node-text.ts';
 import { serviceColumns } from '../cli/present/services.ts';
 import { tableOf } from '../cli/present/table.ts';
-import { progressOn } from '../cli/rollout/progress.ts';
+import { type Progress, progressOn } from '../cli/rollout/progress.ts';
 import { waitFlags } from '../cli/service/flags.ts';
 import { givenIn, localContextFlag, requireLocal } from '../cli/remote/selection.ts';
 import { processTerminal, type Terminal } from '../cli/terminal/terminal.ts';
@@ -22,7 +22,10 @@ import { bringUp, type BroughtUp } from '../cli/up/bring-up.ts';
 import { clusterFiles, desiredCluster } from '../cli/up/cluster-files.ts';
 import { commandName, launcherOf } from '../cli/up/launcher.ts';
 import { LocalCluster } from '../cli/up/local-cluster.ts';
+import { NodeFailures } from '../cli/up/node-failures.ts';
 import { poll } from '../cli/up/processes.ts';
+import { RpcError } from '../../shared/rpc/errors.ts';
+import { shellQuote } from '../../shared/kit/shell-quote.ts';
 import { realEnv } from '../env.ts';
 import { timeoutMsOf } from '../cli/rollout/wait.ts';
 import { serviceRows } from '../../shared/client/lists.ts';
@@ -72,7 +75,7 @@ export class UpCommand extends Command {
   static override description =
     'Starts a manager and workers on this host, deploys the file, and waits until all ' +
     'services have converged. Ctrl-C stops the cluster. If the cluster is already running, ' +
-    'the command only deploys the file.';
+    'the command starts any node that has exited, and deploys the file.';
 
   static override examples = [
     '<%= config.bin %> <%= command.id %> examples/hello.yaml',
@@ -211,34 +214,65 @@ export class UpCommand extends Command {
       ...(stays ? [`${skein} down ${file}`] : []),
     ];
     const where = stays ? '' : ', in another terminal';
-    const end = stays ? '' : '\nPress Ctrl-C here to stop the cluster.\n';
+    const end = stays ? '' : `\n${experimentLine(cluster)}Press Ctrl-C here to stop the cluster.\n`;
     return `\nThe cluster is running. Next${where}:\n\n${steps.map((step) => `    ${step}\n`).join('')}${end}${addresses === '' ? '' : `\n${addresses}`}`;
   }
 
-  /** Shows what becomes of the services until a signal; or until a process of the cluster ends, which is an error. */
+  /** Shows what becomes of the services and nodes, until a signal or the end of the manager. */
   async #hold(cluster: LocalCluster, isQuiet: boolean, signal: AbortSignal): Promise<void> {
-    const over = new AbortController();
-    const watching = withCluster(cluster.socket, async (clients) => {
+    await withCluster(cluster.socket, async (clients) => {
       const shown = progressOn(this.terminal, isQuiet);
+      const over = new AbortController();
       const until = AbortSignal.any([signal, over.signal]);
-      for await (const { service, progress } of followActivity(clients, until)) {
-        shown.update(service, progress);
+      const showServices = async (): Promise<void> => {
+        for await (const { service, progress } of followActivity(clients, until))
+          shown.update(service, progress);
+      };
+      const both = [showServices(), this.#watchNodes(cluster, clients, shown, until)];
+      try {
+        await Promise.race(both);
+      } finally {
+        over.abort();
+        await Promise.allSettled(both);
+        shown.end();
       }
-      shown.end();
     });
-    try {
-      const ended = await poll(() => cluster.dead[0], {
-        timeoutMs: Number.POSITIVE_INFINITY,
-        periodMs: WATCH_PERIOD_MS,
-        signal,
-      });
-      if (ended === undefined) return;
-      const logFile = cluster.logFileOf(ended.name);
-      throw new CommandError(`${ended.name} exited unexpectedly; see ${logFile}`);
-    } finally {
-      over.abort();
-      await watching;
-    }
+  }
+
+  /** @throws CommandError when the manager has exited, because it serves the published ports */
+  async #watchNodes(
+    cluster: LocalCluster,
+    { control }: Cluster,
+    shown: Progress,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const skein = commandName(launcherOf(this.config.root));
+    const failures = new NodeFailures({
+      control,
+      skein,
+      restart: [skein, 'up', ...this.argv.map(shellQuote)].join(' '),
+      logFileOf: (name) => cluster.logFileOf(name),
+    });
+    const isStopped = async (): Promise<true | undefined> => {
+      const nodes = await cluster.survey();
+      if (nodes === undefined) return undefined;
+      if (nodes.manager === 'stopped') return true;
+      if (nodes.manager === 'exited')
+        throw new CommandError(`manager exited unexpectedly; see ${cluster.logFileOf('manager')}`);
+      try {
+        const lines = await failures.observe(nodes);
+        if (lines.length > 0) shown.note(printedLines(lines));
+      } catch (error) {
+        // The next round asks again, or finds that the manager has exited.
+        if (!(error instanceof RpcError)) throw error;
+      }
+      return undefined;
+    };
+    await poll(isStopped, {
+      timeoutMs: Number.POSITIVE_INFINITY,
+      periodMs: WATCH_PERIOD_MS,
+      signal,
+    });
   }
 
   async #stop(cluster: LocalCluster, hurry: AbortSignal): Promise<void> {
@@ -247,6 +281,12 @@ export class UpCommand extends Command {
     this.terminal.err('stopped\n');
   }
 }
+
+/** Empty if no other worker node could take over. */
+const experimentLine = ({ workers: [first, second] }: LocalCluster): string =>
+  first === undefined || second === undefined
+    ? ''
+    : `To see a failure and its repair, kill ${first.name} and watch this terminal: kill -9 ${first.pid}\n`;
 
 /** A cluster file goes on working; others than Skein read the other kind. */
 const hintFor = (path: string): string =>

@@ -15,12 +15,23 @@ import { theCluster } from '../../../shared/client/lookup.ts';
 import { autoExecutor, noDockerText } from '../../runtime/node/executor/choice.ts';
 import { readExecutorHistory } from '../../runtime/node/executor/record.ts';
 import { detectEngine } from '../docker/engine.ts';
+import { deepEqual } from '../../../shared/kit/deep-equal.ts';
+import type { Workers } from './node-failures.ts';
 import { freeAddressPool } from './address-pool.ts';
 import { type ClusterFiles, refuseOtherFile } from './cluster-files.ts';
-import { freePort, lastWords, launch, poll, stopAll } from './processes.ts';
+import {
+  freePort,
+  isListening,
+  lastWords,
+  type Launch,
+  launch,
+  poll,
+  stopAll,
+} from './processes.ts';
 import {
   type ClusterRecord,
   isAlive,
+  isLocked,
   type ProcessRecord,
   linkNewState,
   readRecord,
@@ -50,9 +61,16 @@ export type LocalClusterOptions = {
   readonly signal: AbortSignal;
 };
 
+/** `stopped` by another command. */
+type ManagerState = 'running' | 'exited' | 'stopped';
+
+const namesOf = (nodes: readonly ProcessRecord[]): string[] => nodes.map(({ name }) => name);
+
 export class LocalCluster {
   readonly #options: LocalClusterOptions;
   #record: ClusterRecord;
+  /** Each node's --executor, once the cluster has started. */
+  #started: ReadonlyMap<string, { readonly flag: string }> | undefined;
   /** The manager was running before. */
   readonly wasRunning: boolean;
 
@@ -98,10 +116,27 @@ export class LocalCluster {
     return this.#record.socket;
   }
 
+  get workers(): readonly ProcessRecord[] {
+    return this.#record.workers;
+  }
+
   /** The processes that should be there and are not any more. */
-  get dead(): readonly ProcessRecord[] {
+  get #dead(): readonly ProcessRecord[] {
     const { manager, workers } = this.#record;
     return [...(manager === undefined ? [] : [manager]), ...workers].filter((one) => !isAlive(one));
+  }
+
+  /** Which nodes run, including those that another command has started. Undefined while one is changing that. */
+  async survey(): Promise<(Workers & { readonly manager: ManagerState }) | undefined> {
+    const record = await readRecord(this.#stateDir);
+    const { manager, workers = [] } = record ?? {};
+    const state = manager === undefined ? 'stopped' : isAlive(manager) ? 'running' : 'exited';
+    const { running = [], exited = [] } = Object.groupBy(workers, (each) =>
+      isAlive(each) ? 'running' : 'exited',
+    );
+    if (await isLocked(this.#stateDir)) return undefined;
+    if (!deepEqual(record, await readRecord(this.#stateDir))) return undefined;
+    return { manager: state, running: namesOf(running), exited: namesOf(exited) };
   }
 
   logFileOf(name: string): string {
@@ -115,12 +150,12 @@ export class LocalCluster {
   }
 
   async #start(): Promise<void> {
-    const { emit } = this.#options;
+    const { emit, entry } = this.#options;
     const stateDir = this.#stateDir;
     const executors = await this.#executors();
     if (this.#record.manager === undefined) {
       emit(`starting a manager at ${this.#record.address}; state in ${stateDir}`);
-      const manager = this.#launchManager(executors.get(MANAGER)?.flag ?? 'none');
+      const manager = launch(entry, this.#managerLaunch(executors.get(MANAGER)?.flag ?? 'none'));
       await this.#keep({ ...this.#record, manager });
     }
     const token = await this.#managerAnswers();
@@ -129,19 +164,50 @@ export class LocalCluster {
       if (this.#record.workers.some(({ name }) => name === worker.name)) continue;
       const { flag = 'auto', expected = flag } = executors.get(worker.name) ?? {};
       emit(`starting ${worker.name} (${expected})`);
-      const launched = this.#launchWorker(worker, flag, token);
+      const launched = launch(entry, this.#workerLaunch(worker, flag, token));
       await this.#keep({ ...this.#record, workers: [...this.#record.workers, launched] });
     }
     await this.#nodesReady();
+    this.#started = executors;
   }
 
-  /** Ends every process; what they keep on disk stays. */
+  /** Ends every process, also those that another command has started; what they keep on disk stays. */
   async stop(hurry: AbortSignal): Promise<void> {
+    const isFree = async () => hurry.aborted || !(await isLocked(this.#stateDir)) || undefined;
+    await poll(isFree, { timeoutMs: Number.POSITIVE_INFINITY });
+    const stored = await readRecord(this.#stateDir);
+    // "skein down --purge" has stopped the cluster.
+    if (stored === undefined && this.#started !== undefined) return;
     await withLock(this.#stateDir, async () => {
+      if (this.#started !== undefined) {
+        this.#record = (await readRecord(this.#stateDir)) ?? this.#record;
+        await Promise.all(this.#dead.map(({ name }) => this.#revive(name, hurry)));
+      }
       await stopAll(this.#record, hurry);
       const { manager: _, ...rest } = this.#record;
       await this.#keep({ ...rest, workers: [] });
     });
+  }
+
+  /** Tasks outlive a node that is killed, and only that node can end them. */
+  async #revive(name: string, hurry: AbortSignal): Promise<void> {
+    const { desired, entry, emit } = this.#options;
+    const flag = this.#started?.get(name)?.flag;
+    const worker = desired.workers.find((each) => each.name === name) ?? { name };
+    const isManager = name === MANAGER;
+    const options = isManager
+      ? this.#managerLaunch(flag ?? 'none')
+      : this.#workerLaunch(worker, flag ?? 'auto');
+    emit(`starting ${name} once more, so that it stops its tasks`);
+    const node = launch(entry, { ...options, appends: true });
+    const workers = this.#record.workers.map((each) => (each.name === name ? node : each));
+    this.#record = { ...this.#record, workers, ...(isManager && { manager: node }) };
+    // A node that listens there finishes its start before it acts on a signal.
+    const socket = isManager ? this.socket : socketFor(join(this.#stateDir, name));
+    const hasStarted = async (): Promise<boolean | undefined> =>
+      hurry.aborted || !isAlive(node) ? false : (await isListening(socket)) || undefined;
+    if (!(await poll(hasStarted, { timeoutMs: START_TIMEOUT_MS })))
+      emit(`Warning: ${name} has not started, so its tasks may still run; see ${options.logFile}`);
   }
 
   async #keep(record: ClusterRecord): Promise<void> {
@@ -192,8 +258,8 @@ export class LocalCluster {
     );
   }
 
-  #launchManager(executor: string): ProcessRecord {
-    const { desired, entry, engineAddress } = this.#options;
+  #managerLaunch(executor: string): Launch {
+    const { desired, engineAddress } = this.#options;
     const { availability, advertise } = desired.manager;
     const words = wordsOf('manager', {
       'state-dir': join(this.#stateDir, 'manager'),
@@ -209,17 +275,22 @@ export class LocalCluster {
       'publish-addr': publishAddresses(this.#host),
       'listen-mesh': `${this.#host}:0`,
     });
-    return launch(entry, {
-      name: 'manager',
+    return {
+      name: MANAGER,
       words,
       environment: NODE_ENVIRONMENT,
-      logFile: this.logFileOf('manager'),
-    });
+      logFile: this.logFileOf(MANAGER),
+    };
   }
 
-  #launchWorker(worker: DesiredWorker, executor: string, token: string): ProcessRecord {
-    const { entry, engineAddress } = this.#options;
-    const { name, cpus, memory, generic, engineLabels } = worker;
+  /** @param token not needed by a node that has joined before */
+  #workerLaunch(
+    worker: Pick<DesiredWorker, 'name'> & Partial<DesiredWorker>,
+    executor: string,
+    token?: string,
+  ): Launch {
+    const { engineAddress } = this.#options;
+    const { name, cpus, memory, generic, engineLabels = {} } = worker;
     const labels = Object.entries(engineLabels).flatMap(([key, value]) => [
       '--label',
       `${key}=${value}`,
@@ -243,9 +314,12 @@ export class LocalCluster {
       'listen-mesh': `${this.#host}:0`,
     });
     // Not among the words, which every user of the machine can read.
-    const environment = { ...NODE_ENVIRONMENT, SKEIN_JOIN_TOKEN: token };
+    const environment = {
+      ...NODE_ENVIRONMENT,
+      ...(token !== undefined && { SKEIN_JOIN_TOKEN: token }),
+    };
     const words = [...flags, ...labels];
-    return launch(entry, { name, words, environment, logFile: this.logFileOf(name) });
+    return { name, words, environment, logFile: this.logFileOf(name) };
   }
 
   /** Where the manager listens: others reach this cluster only if the file opens it. */
@@ -298,7 +372,7 @@ export class LocalCluster {
   }
 
   async #refuseDead(): Promise<void> {
-    const [dead] = this.dead;
+    const [dead] = this.#dead;
     if (dead !== undefined) await this.#failed(`${dead.name} exited`, dead.name);
   }
 

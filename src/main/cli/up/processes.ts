@@ -3,7 +3,7 @@ import { addAbortListener } from 'node:events';
 import { spawn } from 'node:child_process';
 import { closeSync, existsSync, openSync, renameSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
-import { createServer } from 'node:net';
+import { connect, createServer } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { realEnv } from '../../env.ts';
 import { CommandError } from '../command-error.ts';
@@ -16,6 +16,8 @@ export type Launch = {
   readonly environment?: Readonly<Record<string, string>>;
   /** Where its output goes. */
   readonly logFile: string;
+  /** Adds to the log of the run before, which an error may have named. */
+  readonly appends?: boolean;
 };
 
 const POLL_MS = 50;
@@ -31,9 +33,9 @@ const LOG_LINES_SHOWN = 8;
  */
 export function launch(
   entry: string,
-  { name, words, environment, logFile }: Launch,
+  { name, words, environment, logFile, appends = false }: Launch,
 ): ProcessRecord {
-  if (existsSync(logFile)) renameSync(logFile, `${logFile}.1`);
+  if (!appends && existsSync(logFile)) renameSync(logFile, `${logFile}.1`);
   const log = openSync(logFile, 'a', 0o600);
   try {
     const child = spawn(entry, words, {
@@ -133,6 +135,18 @@ export async function stopAll(
     // It may run tasks too.
     await end(manager, { first: 'SIGINT', timeoutMs: LEAVE_TIMEOUT_MS, hurry });
   }
+}
+
+/** Whether a process listens on this Unix socket. */
+export function isListening(path: string): Promise<boolean> {
+  return new Promise((resolve) => {
+    const socket = connect(path);
+    socket.once('error', () => resolve(false));
+    socket.once('connect', () => {
+      socket.destroy();
+      resolve(true);
+    });
+  });
 }
 
 /** A TCP port of the loopback address that nobody uses now. */

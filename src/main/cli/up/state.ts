@@ -145,6 +145,12 @@ async function isHeld(path: string): Promise<number | undefined> {
   return isAlive({ name: 'holder', ...holder.output }) ? holder.output.pid : undefined;
 }
 
+const lockPath = (stateDir: string): string => join(stateDir, 'lock');
+
+/** Whether a command is starting or stopping processes of this cluster. */
+export const isLocked = async (stateDir: string): Promise<boolean> =>
+  (await isHeld(lockPath(stateDir))) !== undefined;
+
 /**
  * Runs `work` while no other command starts or stops processes of this cluster.
  *
@@ -152,7 +158,7 @@ async function isHeld(path: string): Promise<number | undefined> {
  */
 export async function withLock<T>(stateDir: string, work: () => Promise<T>): Promise<T> {
   await mkdir(stateDir, { recursive: true, mode: 0o700 });
-  const path = join(stateDir, 'lock');
+  const path = lockPath(stateDir);
   const content = JSON.stringify({ pid: process.pid, startedAt: startTimeOf(process.pid) ?? '' });
   for (let isFirst = true; ; isFirst = false) {
     try {
