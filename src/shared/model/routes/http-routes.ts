@@ -45,6 +45,12 @@ export function labelledRoutes(labels: Labels): readonly Route[] {
   return routes;
 }
 
+/** Follows any advice to add a replica. Empty unless a route would then spread one client's requests over the tasks. */
+export const stickyAdvice = ({ annotations }: ServiceSpec): string =>
+  labelledRoutes(annotations.labels).some(({ redirect, sticky }) => redirect === '' && !sticky)
+    ? '; sessions in memory, as with Socket.IO, then need "sticky: true" on the route'
+    : '';
+
 export function withRoutes(spec: ServiceSpec, routes: readonly Route[]): ServiceSpec {
   const labels = Object.fromEntries([
     ...Object.entries(spec.annotations.labels).filter(

@@ -11,6 +11,7 @@ import { DATA_LABEL, replicasShare, SHARED } from '../../../../shared/model/data
 import { BIND_LABEL, bindModeOf, protectionText } from '../../../../shared/model/data/node-data.ts';
 import { withDependencies } from '../../../../shared/model/depends-on.ts';
 import { networkDriver } from '../../../../shared/model/networks/networks.ts';
+import { stickyAdvice } from '../../../../shared/model/routes/http-routes.ts';
 import { declaresPort } from '../../../../shared/model/services/declared-ports.ts';
 import { isServer } from '../../../../shared/model/services/servers.ts';
 import { isStopped } from '../../../../shared/model/stopped.ts';
@@ -109,7 +110,7 @@ function spreadFix(facts: Facts, service: Service, data: ServiceData | undefined
     return { commands: [skeinCommand(...spread, name)] };
   }
   return {
-    advice: 'Add a replica, unless it must run only once or keeps state in memory',
+    advice: `Add a replica, unless it must run only once or keeps shared state in memory${stickyAdvice(service.spec)}`,
     commands: [skeinCommand('service', 'scale', `${name}=2`)],
     compose: 'deploy: { replicas: 2 }',
   };

@@ -4,6 +4,7 @@ import { isJob } from '../../../model/checks/service-checks.ts';
 import { heldPorts, holderKey } from '../../../model/checks/conflict-checks.ts';
 import { routeConflict, usesProxyPorts } from '../../../model/checks/route-checks.ts';
 import { concurrencyOf } from '../../../model/data/data-sharing.ts';
+import { stickyAdvice } from '../../../model/routes/http-routes.ts';
 import { declaresPort } from '../../../model/services/declared-ports.ts';
 import { replacesRunningTasks } from '../../../model/services/dirty.ts';
 import {
@@ -58,12 +59,12 @@ function causeText(cause: StopCause): string {
   }[cause.kind];
 }
 
-/** The setting with which the only task of a service would have no gap. */
+/** Names the setting with which the only task of a service would have no gap. */
 function remedyOf(spec: ServiceSpec, cause: StopCause, facts: OrderFacts): string | undefined {
-  if (cause.kind === 'not-built') return 'update_config.order: start-first';
+  if (cause.kind === 'not-built') return 'update_config.order: start-first avoids that';
   const pair: ServiceSpec = { ...spec, mode: { case: 'replicated', value: { replicas: 2n } } };
   const isShared = cause.kind === 'data' && defaultStopCauseOf(pair, facts) === undefined;
-  return isShared ? 'a second replica' : undefined;
+  return isShared ? `a second replica avoids that${stickyAdvice(spec)}` : undefined;
 }
 
 const GAP = 'so requests wait, and fail if it starts slowly';
@@ -74,7 +75,7 @@ function stopLine(spec: ServiceSpec, cause: StopCause, facts: OrderFacts): strin
   if (cause.kind === 'no-port') return `${line} (for a server, add "expose")`;
   if (!declaresPort(spec)) return line;
   const remedy = remedyOf(spec, cause, facts);
-  return `${line}, ${GAP}${remedy === undefined ? '' : ` (${remedy} avoids that)`}`;
+  return `${line}, ${GAP}${remedy === undefined ? '' : ` (${remedy})`}`;
 }
 
 /** Only a node learns the volumes of a new image, when it prepares the task. */
