@@ -144,7 +144,9 @@ for (const variant of [UPGRADED, ...(RUNS_LONG ? LONG_VARIANTS : [])]) {
     /** Only visitors see the errors, and their requests must not roll anything back. */
     async function rollBackByHand(): Promise<void> {
       await until('a problem names the path', WAIT_MS, async () =>
-        (await laptop.try('./skein', 'problems', '--format=json')).stdout.includes('/api/status'),
+        /route-errors.*\/api\/status/.test(
+          (await laptop.try('./skein', 'problems', '--format=json')).stdout,
+        ),
       );
       await assert.rejects(visitors.request('/api/status'), /: 500 /);
       assert.equal(await visitors.request('/release.json'), 'erring');
@@ -172,7 +174,7 @@ for (const variant of [UPGRADED, ...(RUNS_LONG ? LONG_VARIANTS : [])]) {
         const lines = output
           .trimEnd()
           .split('\n')
-          .filter((line) => !isOrderLine(line.trim()));
+          .filter((line) => !isOrderLine(line.trim()) && !/^\[\d+s] /.test(line));
         assert.ok(lines.length <= (code === 0 ? 15 : 30), output);
         assert.match(lines.at(-1) ?? '', ends);
         assert.match(output, says);

@@ -17,6 +17,11 @@ import { deployWarnings } from '../../../shared/client/deploy/warnings/warnings.
 import { beforeRollback, forDryRun } from '../../../shared/client/deploy/rollback/way-back.ts';
 import { whyOf } from '../../../shared/kit/why.ts';
 import { RELEASES } from '../../../shared/model/services/releases.ts';
+import type { Diagnosis } from '../../../shared/client/diagnosis/diagnosis.ts';
+import { ClientError } from '../../../shared/client/errors.ts';
+import { RpcError } from '../../../shared/rpc/errors.ts';
+import { readAftermath } from './aftermath.ts';
+import { closingLines, type Observed } from './closing-lines.ts';
 import { localAuthor } from '../local-author.ts';
 import { hasNewRoutes, printPlan, printPlanWarnings } from './brief-plan.ts';
 import { briefErrorLines } from '../rollout/brief-rollout.ts';
@@ -116,7 +121,7 @@ function stillNewText(error: unknown, { changes, jobs = [] }: Plan): string {
     .filter(({ kind, action }) => kind === 'service' && ['created', 'updated'].includes(action))
     .flatMap(({ name }) => (others.has(name) ? [] : name));
   if (names.length === 0) return '';
-  return `${namesText(names)} ${names.length === 1 ? 'stays' : 'stay'} on the new release. `;
+  return `${namesText(names)} ${names.length === 1 ? 'stays' : 'stay'} on the new release\n`;
 }
 
 export class LockedStack {
@@ -124,6 +129,9 @@ export class LockedStack {
   readonly #lock: StackLock;
   readonly #flags: ReleaseFlags;
   readonly #terminal: Terminal;
+  #hasFailed = false;
+  readonly #diagnoses: Diagnosis[] = [];
+  #hint: Observed['hint'];
 
   constructor(cluster: Cluster, lock: StackLock, flags: ReleaseFlags, terminal: Terminal) {
     this.#cluster = cluster;
@@ -133,7 +141,7 @@ export class LockedStack {
   }
 
   async deploy(planned: PlannedRelease, atomic: boolean): Promise<void> {
-    const driven = await this.#drive((driver) => driver.deploy(planned), atomic, planned.plan);
+    const driven = await this.#drive((driver) => driver.deploy(planned), atomic, planned);
     if (driven.removed.length > 0) this.#terminal.err(summaryOf(driven.removed));
     await this.#finish(driven);
   }
@@ -145,16 +153,40 @@ export class LockedStack {
   async #drive<T>(
     work: (driver: ReleaseDriver) => Promise<T>,
     atomic = false,
-    plan?: Plan,
+    planned?: PlannedRelease,
   ): Promise<T> {
     const { detach: isDetached, timeout, message = '' } = this.#flags;
     const display = briefOf(this.#terminal);
     const options = { atomic, isDetached, message, display, timeoutMs: timeoutMsOf(timeout) };
+    const view = this.#view(planned?.plan);
     try {
-      return await work(new ReleaseDriver(this.#cluster, this.#lock, options, this.#view(plan)));
+      return await work(new ReleaseDriver(this.#cluster, this.#lock, options, view));
     } catch (error) {
-      if (!(error instanceof RolloutError || error instanceof ReleaseError)) throw error;
-      throw new CommandError(this.#linesOf(error), asCommandError(error)?.exitCode);
+      const hasFailed = this.#hasFailed || error instanceof RolloutError;
+      if (!(error instanceof ClientError) || !hasFailed) throw error;
+      if (error.code === 'interrupted' || error.code === 'unavailable') throw error;
+      const lines = await this.#withClosingLines(error, planned);
+      throw new CommandError(lines, asCommandError(error)?.exitCode);
+    }
+  }
+
+  async #withClosingLines(
+    error: ClientError,
+    planned?: PlannedRelease,
+  ): Promise<readonly string[]> {
+    const lines = this.#linesOf(error);
+    const advice = error instanceof ReleaseError ? error.advice : undefined;
+    const seen = { diagnoses: this.#diagnoses, hint: this.#hint, stays: advice !== undefined };
+    try {
+      const aftermath = await withStatus(this.#terminal, 'Checking what serves now', () =>
+        readAftermath(this.#cluster, this.#lock, planned?.desired.services ?? []),
+      );
+      return [...lines.filter((line) => line !== advice), '', ...closingLines(aftermath, seen)];
+    } catch (cause) {
+      if (this.#lock.signal.aborted) return lines;
+      if (!(cause instanceof RpcError || cause instanceof ClientError)) throw cause;
+      const next = `Next: run "skein problems", and "skein stack history ${this.#lock.stack}"`;
+      return [...lines, '', `Now: cannot check what serves: ${cause.message}`, next];
     }
   }
 
@@ -168,22 +200,29 @@ export class LockedStack {
 
   #view(deployed: Plan | undefined): ReleaseView {
     const [cluster, terminal] = [this.#cluster, this.#terminal];
-    const { stack, lockId, signal } = this.#lock;
+    const { lockId, signal } = this.#lock;
     return {
       applying: async ({ plan, restores, automatic }, work) => {
         printPlan(terminal, plan, restores !== undefined);
         await confirmDangers(plan, automatic ? { yes: true } : this.#flags, terminal, signal);
         return withStatus(terminal, 'Applying the changes', work);
       },
-      follow: (services, { timeoutMs = 0, ...options }) =>
-        showRollout(cluster, services, {
+      follow: async (services, { timeoutMs = 0, ...options }) => {
+        const failures = await showRollout(cluster, services, {
           ...options,
           timeoutMs,
           progress: progressOn(terminal, this.#flags.quiet),
           suggestsRollback: lockId !== undefined,
-        }),
+          onHint: (service, command) => void (this.#hint ??= { service, command }),
+        });
+        this.#diagnoses.push(...failures.flatMap(({ diagnosis }) => diagnosis ?? []));
+        return failures;
+      },
       warn: (warnings) => terminal.err(warningsOf(warnings)),
-      onFailed: () => briefOf(terminal)?.markFailed(),
+      onFailed: () => {
+        this.#hasFailed = true;
+        briefOf(terminal)?.markFailed();
+      },
       onRollback: async (rollback) => {
         await printRollback(cluster, terminal, rollback);
         if (deployed !== undefined) return;
@@ -196,12 +235,9 @@ export class LockedStack {
         terminal.err(`Rolling back ${namesText([...new Set(steps.map(({ name }) => name))])}\n`);
         terminal.err(warningsOf(warnings));
       },
-      onLeft: (good, failed, error) => {
+      onLeft: (_good, failed, error) => {
         // A release has specs once all its changes are stored.
-        const mixed = deployed && failed?.restorable ? stillNewText(error, deployed) : '';
-        terminal.err(
-          `${mixed}To return to the last successful release: skein stack rollback ${stack} ${good.number}\n`,
-        );
+        if (deployed && failed?.restorable) terminal.err(stillNewText(error, deployed));
       },
       linesOf: (error) => this.#linesOf(error),
     };

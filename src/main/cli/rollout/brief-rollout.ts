@@ -1,9 +1,13 @@
-/** A rollout in a few lines: the start of each changed service, when they all serve, and for a failure its log and the next step. */
+/** A rollout in a few lines: the start of each changed service, when they all serve, and for a failure its log. */
 import type { Failure } from '../../../shared/client/deploy/failures.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import type { Judgement } from '../../../shared/client/rollout/convergence.ts';
-import { skeinCommand } from '../../../shared/client/diagnosis/diagnosis.ts';
-import { excerptOf, type LastLines, lastLines } from '../../../shared/client/logs/last-lines.ts';
+import {
+  excerptOf,
+  type LastLines,
+  lastLines,
+  shortenedLines,
+} from '../../../shared/client/logs/last-lines.ts';
 import type { RolloutEvent, RolloutTarget } from '../../../shared/client/rollout/rollout.ts';
 import { slotName } from '../../../shared/client/task-order.ts';
 import { printedLines } from '../../../shared/kit/message-lines.ts';
@@ -11,15 +15,15 @@ import { labelledRoutes } from '../../../shared/model/routes/http-routes.ts';
 import { taskCause } from '../../../shared/model/tasks/task-cause.ts';
 import type { Task } from '../../../shared/wire/gen/objects.ts';
 import type { BriefTerminal } from '../brief-terminal.ts';
-import { hintLine, lastLinesText } from '../present/diagnoses.ts';
+import { lastLinesText } from '../present/diagnoses.ts';
 import { namesText } from '../present/plan.ts';
 
 const STARTS_MAX = 5;
 const WAITS_SHOWN = 3;
 const ERRORS_MAX = 3;
-/** The lines of a failed deploy: in all, and after the log, for the next steps, a rollback and the errors. */
-const FAILURE_LINES = { all: 30, afterLog: 5 + ERRORS_MAX } as const;
-const LOG_LINES = { min: 6, max: 15 } as const;
+/** The lines of a failed deploy: in all, and after the log, for a rollback, the errors and the closing lines. */
+const FAILURE_LINES = { all: 30, afterLog: 8 + ERRORS_MAX } as const;
+const LOG_LINES = { min: 6, max: 10 } as const;
 
 type Log = { readonly task: string; readonly output: LastLines; readonly isRunning: boolean };
 
@@ -70,19 +74,14 @@ export class BriefRollout {
    * Prints what explains the first failure. Without one, a task may still have failed on the way.
    *
    * @param failures with the causes before their consequences
-   * @param hint the failure whose command is the next step; otherwise that is to list the tasks
    */
-  async conclude(cluster: Cluster, failures: readonly Failure[], hint?: Failure): Promise<void> {
+  async conclude(cluster: Cluster, failures: readonly Failure[]): Promise<void> {
     const terminal = this.#terminal;
     if (terminal.hasFailed) return;
     const names = failures.length > 0 ? failures.map(({ service }) => service.name) : undefined;
     const logs = [...(names ?? this.#logs.keys())].flatMap((name) => this.#logs.get(name) ?? []);
     const log = logs[0] ?? (await this.#runningLog(cluster, names?.[0] ?? ''));
     if (log !== undefined) terminal.err(this.#logText(log));
-    const name = hint?.service.name ?? names?.[0];
-    if (name === undefined) return;
-    const command = hint?.diagnosis?.command ?? skeinCommand('service', 'ps', '--no-trunc', name);
-    terminal.err(hintLine(name, { command }));
   }
 
   #noteStart(
@@ -153,10 +152,8 @@ export class BriefRollout {
     const left = FAILURE_LINES.all - FAILURE_LINES.afterLog - this.#terminal.printed - 1;
     const room = Math.min(LOG_LINES.max, Math.max(LOG_LINES.min, left));
     // Two earlier lines that look like the cause, each with a gap after it.
-    const lines =
-      output.lines.length <= room
-        ? output.lines
-        : excerptOf(output.lines, { end: room - 4, causes: 1 });
+    const short = shortenedLines(output.lines);
+    const lines = short.length <= room ? short : excerptOf(short, { end: room - 4, causes: 1 });
     return lastLinesText(task, { ...output, lines }, isRunning);
   }
 }

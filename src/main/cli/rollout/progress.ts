@@ -13,6 +13,8 @@ export type Progress = {
   readonly note: (text: string) => void;
   /** Nothing more will be shown; what was shown stays. */
   readonly end: () => void;
+  /** Progress goes to a file or a pipe, where nothing can be redrawn. */
+  readonly isLog?: boolean;
   /** Where a rollout is summarised instead. */
   readonly brief?: BriefTerminal | undefined;
 };
@@ -33,12 +35,14 @@ export function progressOn(terminal: Terminal, isQuiet: boolean): Progress {
   const brief = briefOf(terminal);
   if (isQuiet || brief !== undefined) {
     const note = (text: string): void => terminal.err(text);
-    return { update: () => undefined, note, end: () => brief?.endStatus(), brief };
+    const isLog = !isQuiet && !terminal.live;
+    return { update: () => undefined, note, end: () => brief?.endStatus(), brief, isLog };
   }
   return terminal.live ? new Bars(terminal) : new Lines(terminal);
 }
 
 class Lines implements Progress {
+  readonly isLog = true;
   readonly #terminal: Terminal;
   readonly #counts = new Map<string, string>();
 

@@ -14,6 +14,7 @@ import { asCommandError, CommandError } from '../command-error.ts';
 import { forFlag } from '../flags/flag-map.ts';
 import { hintLine, lastLinesText } from '../present/diagnoses.ts';
 import type { Progress } from './progress.ts';
+import { SlowWaits } from './slow-waits.ts';
 
 export type Waited = RolloutTarget;
 
@@ -26,6 +27,8 @@ export type WaitOptions = Pick<RolloutOptions, 'onTimeLeft' | 'isDecided'> & {
   readonly suggestsRollback?: boolean;
   /** For commands that can change a route. See `RolloutOptions`. */
   readonly rollsBackRoutes?: boolean;
+  /** Receives the command for the first failure. A summary then leaves it to the caller to print. */
+  readonly onHint?: (service: string, command: string) => void;
 };
 
 /** Milliseconds of `--timeout`. */
@@ -77,6 +80,8 @@ export async function showRollout(
     (failure.diagnosis?.code !== 'update-paused' || options.suggestsRollback !== true);
   let failed: readonly Failure[];
   try {
+    using slowWaits =
+      progress.isLog === true ? new SlowWaits((text) => progress.note(text)) : undefined;
     failed = await untilInterrupted((interrupted) => {
       const signal = AbortSignal.any([interrupted, ...(options.signal ? [options.signal] : [])]);
       const events = followRollout(cluster, services, {
@@ -95,6 +100,7 @@ export async function showRollout(
           if (lines.length === 0 && error === undefined) silent.add(event.service.id);
           else silent.delete(event.service.id);
         }
+        slowWaits?.take(event);
         if (brief !== undefined) brief.take(event);
         else if (event.type !== 'failed' || hasHint(event)) show(event, progress);
       });
@@ -102,7 +108,13 @@ export async function showRollout(
   } finally {
     progress.end();
   }
-  await brief?.conclude(cluster, failed, failed.find(hasHint));
+  await brief?.conclude(cluster, failed);
+  const hinted = failed.find(hasHint);
+  const name = (hinted ?? failed[0])?.service.name;
+  if (name === undefined) return failed;
+  const command = hinted?.diagnosis?.command ?? skeinCommand('service', 'ps', '--no-trunc', name);
+  if (options.onHint !== undefined) options.onHint(name, command);
+  else progress.brief?.err(hintLine(name, { command }));
   return failed;
 }
 

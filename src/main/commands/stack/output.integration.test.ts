@@ -106,7 +106,7 @@ describe('[RLS20] the output of a deploy', { concurrency: true }, () => {
     assert.equal(failed.text.match(/non-zero exit/g)?.length, 1, failed.text);
     assert.match(
       failed.text,
-      /^app_migrate: try: skein service ps [^]*rolled back to release 2\n$/m,
+      /rolled back to release 2\n\nNow: nothing is down\nRelease 3 has failed and was undone: release 2 is live again\nNext: fix app_migrate, .*: skein service ps .*\n$/,
     );
 
     docker.write(
@@ -124,7 +124,10 @@ describe('[RLS20] the output of a deploy', { concurrency: true }, () => {
     assert.ok(good.lines < 13, good.text);
     const failed = await deploy('many', many(3, { labels: CRASH, deploy: PATIENT }));
     assert.ok(failed.lines <= 30, failed.text);
-    assert.match(failed.text, /skein stack rollback many 2\n[^]*28 more services/);
+    assert.match(
+      failed.text,
+      /28 more services[^]*\nNext: go back with "skein stack rollback many 2"/,
+    );
   });
 
   longTest('fifty replicas, and a timeout', async () => {
@@ -139,7 +142,7 @@ describe('[RLS20] the output of a deploy', { concurrency: true }, () => {
     assert.ok(late.lines <= 30, late.text);
     assert.match(
       late.text,
-      /try: skein service ps .*\n.*skein stack rollback wide 2\nError: .*did not converge in time/,
+      /Error: .*did not converge in time[^]*\nNext: wait .*"skein stack rollback wide 2"/,
     );
   });
 });

@@ -154,17 +154,15 @@ describe('phases', { concurrency: true }, () => {
       'mixed',
     );
     assert.doesNotMatch(labelled.stderr, /starting/);
-    const terminal = new FakeTerminal();
     const file = await project.write(
       'compose.yaml',
       pair(2, 'skein.sim.run-ms: "0", skein.sim.exit-code: "1"'),
     );
     const words = ['-c', file, '--resolve-image=never', 'mixed'];
     await assert.rejects(
-      project.run('stack:deploy', words, terminal),
-      /was rolled back.*\nmixed_worker stays on the new release: /,
+      project.run('stack:deploy', words),
+      /was rolled back.*\nmixed_worker stays on the new release: [^]*\nNext: go back with "skein stack rollback mixed 2"/,
     );
-    assert.match(terminal.stderr, /^To return to /m);
   });
 
   test('[RLS10] an attempt outlasts its deploy, and the next deploy and a rollback wait for it', async () => {
@@ -285,7 +283,10 @@ describe('the sent files of a completed job', { concurrency: true }, () => {
   test('[RLS95] a later failure restarts the service with its own files, once', async () => {
     await using project = await withChangedSource('left', twoJobs(0));
     const { task } = await specOf('left_web');
-    for (const message of [/restarted left_web with the earlier sent files$/, /left_assets/]) {
+    for (const message of [
+      /restarted left_web with the earlier sent files\n\nNow: /,
+      /left_assets/,
+    ]) {
       await assert.rejects(project.deploy(twoJobs(1), 'left'), { exitCode: 1, message });
       assert.deepEqual((await specOf('left_web')).task, { ...task, forceUpdate: 1 });
       assert.deepEqual(await releaseProblems('left'), []);

@@ -270,12 +270,14 @@ describe('releases', { concurrency: 10 }, () => {
       new: { image: new, ${CRASH}, deploy: { restart_policy: { delay: 10ms } } }`;
       await assert.rejects(project.deploy(broken, '--atomic', 'atomic'), {
         exitCode: 1,
-        message: /no successful release$/,
+        message:
+          /no successful release\n\nNow: .*\n.*no successful release to go back to\nNext: .*$/,
       });
       await project.deploy(plain(1), '--prune', 'atomic');
       await assert.rejects(project.deploy(broken, '--atomic', 'atomic'), {
         exitCode: 5,
-        message: /atomic_new has failed[^]*rolled back to release 2$/,
+        message:
+          /atomic_new has failed[^]*rolled back to release 2\n\nNow: nothing is down\n.*release 2 is live again\nNext: .*$/,
       });
       assert.equal((await containerNamed('atomic_web')).image, 'web:1');
       await assert.rejects(containerNamed('atomic_new'), /not found/);
@@ -334,11 +336,12 @@ describe('releases', { concurrency: 10 }, () => {
     const file = await project.write('compose.yaml', plain(3, CRASH));
     await assert.rejects(
       project.run('stack:deploy', ['-c', file, '--resolve-image=never', 'twice'], terminal),
-      { exitCode: 4 },
+      {
+        exitCode: 4,
+        message: /\nNext: go back with "skein stack rollback twice 1", or deploy a fix$/,
+      },
     );
-    assert.deepEqual(terminal.stderr.match(/skein \w+ rollback.*/g), [
-      'skein stack rollback twice 1',
-    ]);
+    assert.doesNotMatch(terminal.stderr, /skein \w+ rollback/);
     await project.run('stack:rollback', ['twice']);
     assert.equal((await containerNamed('twice_web')).image, 'web:1');
   });

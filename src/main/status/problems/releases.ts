@@ -1,4 +1,4 @@
-/** Releases that have failed with no client there to report it, or have left a job's files (RLS16, RLS96). */
+/** Releases that have failed with no client there to report it, are still live, or have left a job's files (RLS16, RLS181, RLS96). */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { TARGET_WAIT_MS, wayBackText } from '../../../shared/client/deploy/rollback/way-back.ts';
 import { skeinCommand } from '../../../shared/client/diagnosis/diagnosis.ts';
@@ -11,13 +11,13 @@ import {
   sendsDirectories,
   servicesOnJobFiles,
 } from '../../../shared/client/deploy/rollback/job-files.ts';
-import { RELEASE } from '../../workloads/releases/stored.ts';
+import { checkOf, RELEASE } from '../../workloads/releases/stored.ts';
 import type { View } from '../../cluster/store/view.ts';
 import { askForReports } from './ask.ts';
 import type { ProblemsContext } from './context.ts';
 import type { Found, ProblemSource } from './source.ts';
 import { millisOf } from '../../../shared/model/time.ts';
-import { servicesOf } from '../../workloads/releases/snapshot.ts';
+import { digestsOf, servicesOf } from '../../workloads/releases/snapshot.ts';
 
 /** Nodes may still change the files, so `watched` receives the IDs of the services whose tasks decide. */
 function liveFilesText(
@@ -38,13 +38,23 @@ function liveFilesText(
 const taskStates = (view: View, serviceIds: ReadonlySet<string>): string =>
   [...serviceIds].flatMap((id) => view.tasks.byService(id).map((row) => row.id + row.state)).join();
 
-function problemsIn(view: View, watched: Set<string>): Found[] {
+/** Whether the failed release has replaced a successful one, and no undo will follow. */
+function wasLeft(view: View, failed: StoredRelease, older: readonly StoredRelease[]): boolean {
+  const { release, blameless, unscaledDigest } = failed;
+  const good = older.find((each) => each.release.outcome === 'succeeded');
+  if (good === undefined || good.unscaledDigest === unscaledDigest) return false;
+  return !release.undone && !blameless && checkOf(view, release) === undefined;
+}
+
+/** What the problems depend on, besides the releases. */
+type Watched = { readonly serviceIds: Set<string>; specs: boolean };
+
+function problemsIn(view: View, watched: Watched): Found[] {
   const byStack = Map.groupBy(RELEASE.entries(view), ({ release }) => release.stack);
   return [...byStack].flatMap(([stack, all]): Found | [] => {
     // An automatic rollback does not end the problem.
-    const last = all
-      .toSorted((a, b) => b.release.number - a.release.number)
-      .find(({ release }) => !release.automatic || release.outcome === 'failed');
+    const sorted = all.toSorted((a, b) => b.release.number - a.release.number);
+    const last = sorted.find(({ release }) => !release.automatic || release.outcome === 'failed');
     if (last === undefined) return [];
     const { number, error, undone } = last.release;
     const problem = {
@@ -56,13 +66,18 @@ function problemsIn(view: View, watched: Set<string>): Found[] {
       stack,
       sinceMs: millisOf(view.secrets.get(last.id)?.meta.updatedAt),
     } as const;
-    const live = liveFilesText(view, last, watched);
+    const live = liveFilesText(view, last, watched.serviceIds);
     if (live !== undefined)
       return { ...problem, reason: live, command: skeinCommand('stack', 'rollback', stack) };
-    if (last.release.outcome !== 'failed' || !last.unattended) return [];
+    if (last.release.outcome !== 'failed') return [];
+    const isLeft = wasLeft(view, last, sorted);
+    watched.specs ||= isLeft;
+    const isLive = isLeft && digestsOf(view, stack).unscaledDigest === last.unscaledDigest;
+    if (!isLive && !last.unattended) return [];
+    const state = undone ? ' and was rolled back' : isLive ? ' and is still live' : '';
     return {
       ...problem,
-      reason: `release ${number} failed${undone ? ' and was rolled back' : ''}: ${printable(error.replaceAll('\n', '; '))}`,
+      reason: `release ${number} failed${state}: ${printable(error.replaceAll('\n', '; '))}`,
       command: skeinCommand('stack', 'history', stack),
     };
   });
@@ -116,7 +131,7 @@ export function failedReleases(
   advised = (problem: Found): Promise<Found> => Promise.resolve(problem),
 ): ProblemSource {
   let found: readonly Found[] | undefined;
-  const watched = new Set<string>();
+  let watched: Watched = { serviceIds: new Set(), specs: false };
   let states = '';
   return {
     subject: 'the releases',
@@ -124,14 +139,15 @@ export function failedReleases(
     notInConditions: true,
     ignoresTasks: true,
     onChanges: (changes) => {
-      if (changes.some(({ kind }) => kind === 'secret')) found = undefined;
+      if (changes.some(({ kind }) => kind === 'secret' || (kind === 'service' && watched.specs)))
+        found = undefined;
     },
     read: async () => {
       found = store.view((view) => {
-        if (found !== undefined && states === taskStates(view, watched)) return found;
-        watched.clear();
+        if (found !== undefined && states === taskStates(view, watched.serviceIds)) return found;
+        watched = { serviceIds: new Set(), specs: false };
         const problems = problemsIn(view, watched);
-        states = taskStates(view, watched);
+        states = taskStates(view, watched.serviceIds);
         return problems;
       });
       return { found: await Promise.all(found.map(advised)) };

@@ -1,7 +1,7 @@
 /** Why a release has failed, as an error and in the coded form that decides about its rollback. */
 import type { ReleaseFailure } from '../../wire/gen/releases.ts';
 import type { Judgement } from '../rollout/convergence.ts';
-import { ClientError, hasClientCode } from '../errors.ts';
+import { ClientError, type ClientErrorCode, hasClientCode } from '../errors.ts';
 import type { RolloutEvent, RolloutTarget } from '../rollout/rollout.ts';
 
 export type Failure = Extract<RolloutEvent, { type: 'failed' }> & {
@@ -49,7 +49,15 @@ export class RolloutError extends ClientError {
 }
 
 /** The failure of a release, followed by what has become of it. */
-export class ReleaseError extends ClientError {}
+export class ReleaseError extends ClientError {
+  /** If the release stays because it may have changed the data, the line of the message that says what to do. */
+  readonly advice: string | undefined;
+
+  constructor(code: ClientErrorCode, lines: readonly string[], advice?: string) {
+    super(code, lines);
+    this.advice = advice;
+  }
+}
 
 /** Marks the failures of the services that were already `failing`, and puts them last. */
 export const withOldMarked = (

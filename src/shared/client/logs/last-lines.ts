@@ -35,6 +35,35 @@ export function excerptOf(
   });
 }
 
+/** In characters: a whole line, its start if the cause comes later, and the text before that cause. */
+const SHORT = { line: 200, start: 40, lead: 30 } as const;
+
+/** A JSON record often has its error after a long request. */
+function shortened(line: string): string {
+  const text = line.trimEnd();
+  if (text.length <= SHORT.line) return line;
+  const from = text.search(CAUSE) - SHORT.lead;
+  const isLate = from > SHORT.line / 2;
+  const rest = isLate ? `${text.slice(0, SHORT.start)}...${text.slice(from)}` : text;
+  const end = rest.length > SHORT.line ? '...' : '';
+  return `${rest.slice(0, SHORT.line).toWellFormed()}${end}\n`;
+}
+
+const shapeOf = (line: string): string => line.replaceAll(/[\da-f-]*\d[\da-f-]*/g, '0');
+
+/** Cuts long lines. Of consecutive long lines that differ only in numbers and IDs, it keeps the last one. */
+export function shortenedLines(lines: readonly string[]): readonly string[] {
+  const short = lines.map(shortened);
+  let repeats = 0;
+  return short.flatMap((line, at) => {
+    const isRepeated = line !== lines[at] && shapeOf(line) === shapeOf(short[at + 1] ?? '');
+    const count = repeats + 1;
+    repeats = isRepeated ? count : 0;
+    if (isRepeated) return [];
+    return count === 1 ? line : `${line.trimEnd()} [${count} similar lines]\n`;
+  });
+}
+
 export async function lastLines(
   { logs }: Pick<Cluster, 'logs'>,
   taskId: string,

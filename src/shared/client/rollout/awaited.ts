@@ -1,4 +1,6 @@
 /** What a rollout waits for while nothing is wrong, with the setting that decides how long (RLS140). */
+import { hasComposeDefaults } from '../../model/compose-defaults.ts';
+import { declaresPort } from '../../model/services/declared-ports.ts';
 import { checkTimeoutMsOf, HEALTH_DEFAULTS, hasHealthCheck } from '../../model/readiness.ts';
 import { fitsTrial, isOnTrial, TRIAL_LABEL } from '../../model/services/succession.ts';
 import { durationMs, durationOf, durationText } from '../../model/time.ts';
@@ -21,7 +23,10 @@ function ofStart(spec: ServiceSpec, task: Task): string {
     isOnTrial(task.annotations.labels[TRIAL_LABEL]) &&
     fitsTrial(intervalMs, checkTimeoutMsOf(spec.annotations.labels));
   const trial = isTrial ? '; the first new task of an update gets no early check' : '';
-  return `${slotName(task)} waits for its health check, whose ${interval}${trial}`;
+  // An early check passes as soon as the server is ready, whatever the interval.
+  const isEarly = !isTrial && hasComposeDefaults(spec.annotations) && declaresPort(spec);
+  const setting = isEarly ? '' : ' (healthcheck.interval)';
+  return `${slotName(task)} waits for its health check, whose ${interval}${setting}${trial}`;
 }
 
 /** @param live the tasks of the newest spec that run, or are about to */
@@ -34,6 +39,10 @@ export function awaitedTask(spec: ServiceSpec, live: readonly Task[]): string | 
     `${slotName(preparing)} waits for its node to get the image and create the container`
   );
 }
+
+/** The Compose key that a text of this module names, if a smaller value would shorten the wait. */
+export const awaitedSetting = (text: string): string | undefined =>
+  /\(((?:healthcheck|update_config)\.\w+)\)/.exec(text)?.[1];
 
 /** The pauses of an update whose new tasks all run. */
 export function awaitedPause({ update }: ServiceSpec, isLast: boolean): string {

@@ -724,8 +724,11 @@ test('[RLS140] a wait without a problem says what it waits for', () => {
     awaited([STARTING], 300),
     /: web.1 .* health check, whose interval is 5m.*; the first new task/,
   );
-  assert.match(awaited([STARTING], 900), /whose interval is 15m\w*$/);
-  assert.match(awaited([RUNNING, STARTING], 0, 'passed'), /web.2 .* default interval is 30s$/);
+  assert.match(awaited([STARTING], 900), /whose interval is 15m \(healthcheck.interval\)$/);
+  assert.match(
+    awaited([RUNNING, STARTING], 0, 'passed'),
+    /web.2 .* default interval is 30s \(healthcheck.interval\)$/,
+  );
   assert.match(awaited([STARTING], -1), /health check of its image$/);
   assert.match(awaited([PREPARING]), /to get the image/);
   assert.match(awaited([RUNNING]), /1m.* \(update_config.delay\)$/);
