@@ -190,9 +190,9 @@ export class Repository {
 
   /** The size of a snapshot's files, and how much of it is holes. */
   async sizes(id: string): Promise<{ bytes: number; holeBytes: number }> {
-    const bytes = await this.#size(id);
     // Damage to another snapshot must not prevent the restore of this one.
-    const snapshot = (await this.snapshots(() => undefined)).find((each) => each.id === id);
+    const [bytes, all] = await Promise.all([this.#size(id), this.snapshots(() => undefined)]);
+    const snapshot = all.find((each) => each.id === id);
     const tagged = snapshot?.tags.find((tag) => tag.startsWith(DISK_TAG))?.slice(DISK_TAG.length);
     // Older snapshots lack the tag. Counting repeated content once gives the least that they can need.
     const onDisk = /^\d+$/.test(tagged ?? '')

@@ -143,12 +143,9 @@ test('a target with the backups of another cluster', needsRestic, async (t) => {
     const backup = VolumeBackupSettings.create({ to: 'scratch' });
     const member = { id: 's', record: VolumeRecord.create({ name: 'logs-2' }), backup };
     let warning = '';
-    const error = await new ClusterState(term).save(
-      [member],
-      'always',
-      signal,
-      (text) => (warning = text),
-    );
+    const error = await new ClusterState(term).save([member], 'always', signal, {
+      onWarning: (text) => (warning = text),
+    });
     assert.equal(error, undefined);
     assert.match(warning, /cannot remove old backups of the cluster's state .*refused/);
     const state = term.store.view((view) => backupStateOf(view, 's'));

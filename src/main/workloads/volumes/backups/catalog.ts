@@ -4,6 +4,7 @@ import { whyOf } from '../../../../shared/kit/why.ts';
 import { isInFuture, millisOf } from '../../../../shared/model/time.ts';
 import { hasFailure } from '../../../../shared/restic/output.ts';
 import { addressOf, type Snapshot } from '../../../../shared/restic/repository.ts';
+import { sideBySide } from '../../../../shared/restic/side-by-side.ts';
 import { failedPrecondition, invalidArgument } from '../../../../shared/rpc/refusals.ts';
 import type {
   BackupRepository,
@@ -140,21 +141,6 @@ const partsOf = (stack: string, backups: readonly VolumeBackup[]): ReadonlySet<s
     ),
   );
 
-/**
- * A point keeps its parts when a volume leaves the stack, as an external one does when the stack is removed (BAK83).
- * @param parts is called when the stack's own repositories have been read
- */
-function* repositoriesToRead(
-  found: readonly Found[],
-  mayHaveStack: (found: Found) => boolean,
-  parts: () => ReadonlySet<string>,
-): Iterable<Found> {
-  const own = found.filter(mayHaveStack);
-  yield* own;
-  const named = parts();
-  yield* found.filter((each) => !own.includes(each) && named.has(each.recordId));
-}
-
 /** BAK71. The snapshots of version 0.4 do not name their cluster. */
 function isOfOtherCluster(
   { store, clusterId }: Term,
@@ -173,53 +159,68 @@ function isOfOtherCluster(
   });
 }
 
+async function readRepository(term: Term, found: Found, signal: AbortSignal) {
+  const { access, isForeign, target, name, recordId } = found;
+  const backups: VolumeBackup[] = [];
+  const unread: Unread[] = [];
+  try {
+    const repository = await term.open(access, signal);
+    const snapshots = await readSnapshots(
+      term,
+      { target, name, recordId },
+      repository,
+      ({ message }) => {
+        unread.push({ text: `volume ${name} in target ${target}: ${message}`, isExpected: false });
+      },
+    );
+    const unknown = term.store.view((view) => unknownIn(view, found));
+    for (const snapshot of snapshots) {
+      const isUnknown = unknown.get(snapshot.id)?.isDecided === false;
+      const isIncomplete = term.store.view((view) => mayLackFiles(view, recordId, snapshot));
+      backups.push({
+        ...backupOf(snapshot, { target, name, recordId, isIncomplete }),
+        isOfOtherCluster: isUnknown || isOfOtherCluster(term, found, snapshot, unknown),
+        isUnknown,
+      });
+    }
+  } catch (error) {
+    signal.throwIfAborted();
+    const subject = hasFailure(error, 'wrong-password') ? `${target} (${access.path})` : target;
+    // The first backup to it may have failed.
+    if (!hasFailure(error, 'no-repository'))
+      unread.push({ text: unreadText(term, subject, error), isExpected: !isForeign });
+  }
+  return { backups, unread };
+}
+
 export async function listBackups(
   term: Term,
   selector: BackupSelector,
   signal: AbortSignal,
 ): Promise<ListBackupsResponse> {
-  const listed: VolumeBackup[] = [];
   const running = new Set<string>();
   const { found, unread } = await repositoriesOf(term, selector, signal);
   const { stack } = selector;
   const isOfStack = stackTest(term, stack);
-  const mayHaveStack = (each: Found): boolean =>
-    isOfStack(each.recordId) ?? !term.store.view((view) => term.stacks.lacks(view, each, stack));
-  for (const each of repositoriesToRead(found, mayHaveStack, () => partsOf(stack, listed))) {
-    const { access, isForeign, target, name, recordId } = each;
-    try {
-      const repository = await term.open(access, signal);
-      const snapshots = await readSnapshots(
-        term,
-        { target, name, recordId },
-        repository,
-        ({ message }) => {
-          unread.push({
-            text: `volume ${name} in target ${target}: ${message}`,
-            isExpected: false,
-          });
-        },
-      );
-      const unknown = term.store.view((view) => unknownIn(view, each));
-      for (const snapshot of snapshots) {
-        const isUnknown = unknown.get(snapshot.id)?.isDecided === false;
-        const isIncomplete = term.store.view((view) => mayLackFiles(view, recordId, snapshot));
-        listed.push({
-          ...backupOf(snapshot, { target, name, recordId, isIncomplete }),
-          isOfOtherCluster: isUnknown || isOfOtherCluster(term, each, snapshot, unknown),
-          isUnknown,
-        });
-      }
-      for (const backup of listed.filter(({ pauseId }) => term.queue.isBusy(pauseId)))
-        running.add(pointIdOf(backup));
-    } catch (error) {
-      signal.throwIfAborted();
-      // The first backup to it may have failed.
-      if (hasFailure(error, 'no-repository')) continue;
-      const subject = hasFailure(error, 'wrong-password') ? `${target} (${access.path})` : target;
-      unread.push({ text: unreadText(term, subject, error), isExpected: !isForeign });
-    }
-  }
+  const read = async (repositories: readonly Found[]): Promise<VolumeBackup[]> => {
+    const all = await sideBySide(repositories, async (each) => {
+      const contents = await readRepository(term, each, signal);
+      for (const backup of contents.backups)
+        if (term.queue.isBusy(backup.pauseId)) running.add(pointIdOf(backup));
+      return contents;
+    });
+    unread.push(...all.flatMap((each) => each.unread));
+    return all.flatMap((each) => each.backups);
+  };
+  const own = found.filter(
+    (each) =>
+      isOfStack(each.recordId) ?? !term.store.view((view) => term.stacks.lacks(view, each, stack)),
+  );
+  const ofOwn = await read(own);
+  // A point keeps its parts when a volume leaves the stack, as an external one does when the stack is removed (BAK83).
+  const parts = partsOf(stack, ofOwn);
+  const former = found.filter((each) => !own.includes(each) && parts.has(each.recordId));
+  const listed = [...ofOwn, ...(await read(former))];
   const backups = listed
     .filter(({ recordId, point }) => isOfStack(recordId) === true || point?.stack === stack)
     // The leader's clock never goes back, unlike that of the node that made the snapshot.

@@ -2,7 +2,7 @@
 import { run } from '../../../../shared/host/run.ts';
 import { isS3 } from '../../../../shared/model/backups/backups.ts';
 import type { BackupRepository } from '../../../../shared/wire/gen/backups.ts';
-import { listDirectories } from './listing.ts';
+import { listNames } from './listing.ts';
 import { localRepository } from './local-restic.ts';
 import { changeS3Object } from './s3.ts';
 
@@ -13,7 +13,7 @@ export type ClaimFiles = {
 
 export const claimFilesOf = (clusterId: string): ClaimFiles => ({
   list: ({ location, credentials }, signal) =>
-    listDirectories(`${location}/writers/${clusterId}`, credentials, signal),
+    listNames(`${location}/writers/${clusterId}`, credentials, signal),
   async add(access, name, signal) {
     const file = `${access.location}/writers/${clusterId}/${name}/claim`;
     if (isS3(file)) return changeS3Object('PUT', file, access.credentials, signal);

@@ -21,12 +21,15 @@ import { recordStart, START_TAG } from './starts.ts';
 import { compareWithStarts, stateIn, unknownIn } from './unknown.ts';
 import { writerTags } from './hold.ts';
 import { requireWriter } from './writer.ts';
+import { listSnapshotIds } from './listing.ts';
 import { openRepository } from './local-restic.ts';
 import { clusterAccess, type Target } from './stored.ts';
 import type { Term } from './term.ts';
 import { changeState, isRegular, type Member } from './volume-backup.ts';
 
 const RETENTION = { ...DEFAULT_RETENTION, last: 10 };
+/** Only pruning frees space, so the retention need not cost every save a run of restic. */
+const SAVES_PER_RETENTION = 10;
 const IMAGE_LIST = 'images';
 
 /** Records that change by themselves. */
@@ -80,6 +83,14 @@ type Saved = {
   readonly fingerprint: string;
   readonly snapshotId: string;
   readonly prunedMs: number;
+  /** The number of saves that may skip the retention. */
+  readonly skips: number;
+};
+
+type SaveOptions = {
+  /** The retention of the volumes, if that is still running. */
+  readonly retention?: Promise<unknown>;
+  readonly onWarning?: (text: string) => void;
 };
 
 /** A volume's repository is created again if it is gone. This one is the target's identity, so it cannot be. */
@@ -104,6 +115,8 @@ export class ClusterState {
   readonly #term: Term;
   /** By target ID. A new leader saves the state again, and prunes with its second backup. */
   readonly #saved = new Map<string, Saved>();
+  /** By target ID: the last listing, and the states that this leader has saved since. */
+  readonly #known = new Map<string, readonly Snapshot[]>();
 
   constructor(term: Term) {
     this.#term = term;
@@ -117,7 +130,7 @@ export class ClusterState {
     members: readonly [Member, ...Member[]],
     when: When,
     signal: AbortSignal,
-    onWarning?: (text: string) => void,
+    { retention, onWarning }: SaveOptions = {},
   ): Promise<string | undefined> {
     const { store, queue, env, log } = this.#term;
     const name = members[0].backup.to;
@@ -127,7 +140,14 @@ export class ClusterState {
       const target = await requireWriter(this.#term, name, signal);
       // An earlier state does not end the failure to save a newer one.
       if (when === 'if absent' && (await this.#hasState(target, signal))) return undefined;
-      const cause = await queue.run([target.target.id], () => this.#save(target, when, signal));
+      const { id } = target.target;
+      let cause = await queue.run([id], () => this.#save(target, when, signal));
+      // The volumes' retention may find unknown backups, which the state must name. It also resets their warning.
+      await retention;
+      if (retention && this.#saved.get(id)?.fingerprint !== store.view(fingerprintOf)) {
+        await requireWriter(this.#term, name, signal);
+        cause = await queue.run([id], () => this.#save(target, 'if changed', signal));
+      }
       warning = cause && `cannot remove old backups of the cluster's state from ${name}: ${cause}`;
     } catch (cause) {
       signal.throwIfAborted();
@@ -153,7 +173,19 @@ export class ClusterState {
 
   async #hasState(target: Target, signal: AbortSignal): Promise<boolean> {
     const repository = await openRepository(clusterAccess(target), signal);
-    return (await repository.snapshots()).some(({ host }) => host === this.#term.clusterId);
+    const snapshots = await repository.snapshots();
+    this.#known.set(target.target.id, snapshots);
+    return snapshots.some(({ host }) => host === this.#term.clusterId);
+  }
+
+  /** The target's snapshots, unless it has one that this leader has neither read nor made. */
+  async #knownSnapshots(target: Target, signal: AbortSignal): Promise<Snapshot[] | undefined> {
+    const known = this.#known.get(target.target.id);
+    if (known === undefined) return undefined;
+    const ids = await listSnapshotIds(clusterAccess(target), signal);
+    const present = known.filter(({ id }) => ids.has(id));
+    // A repository that is gone looks empty too, which restic reports.
+    return ids.size > 0 && present.length === ids.size ? present : undefined;
   }
 
   /** Resolves with the cause if older backups could not be removed. */
@@ -162,14 +194,19 @@ export class ClusterState {
     const { id } = target.target;
     const saved = this.#saved.get(id);
     const repository = await openRepository(clusterAccess(target), signal);
+    // Only restic can tell whether the last state is still readable, which matters if no new one follows.
+    const isDue = when !== 'if changed' || saved?.fingerprint !== store.view(fingerprintOf);
+    const known = isDue ? await this.#knownSnapshots(target, signal) : undefined;
     // A damaged snapshot must not prevent a new one. The weekly check reports it.
-    const snapshots = await repository.snapshots(() => undefined);
+    const snapshots = known ?? (await repository.snapshots(() => undefined));
+    this.#known.set(id, snapshots);
     const { newTags, keptTags } = await this.#unknownStates(target, snapshots);
     const fingerprint = store.view(fingerprintOf);
     // A lifecycle rule of the bucket, or a person, may have deleted it.
     const isSaved = snapshots.some((each) => each.id === saved?.snapshotId);
-    if (when === 'if changed' && saved?.fingerprint === fingerprint && isSaved) return undefined;
-    this.#saved.set(id, { fingerprint: '', snapshotId: '', prunedMs: saved?.prunedMs ?? 0 });
+    if (!isDue && saved?.fingerprint === fingerprint && isSaved) return undefined;
+    let { prunedMs = 0, skips = 0 } = saved ?? {};
+    this.#saved.set(id, { fingerprint: '', snapshotId: '', prunedMs, skips: 0 });
     await using scratch = await mkdtempDisposable(join(tmpdir(), 'skein-backup-'));
     await this.#write(join(scratch.path, CLUSTER_FILE), target, signal);
     const { present, absent } = await this.#imageFiles();
@@ -178,19 +215,30 @@ export class ClusterState {
     const writer = store.view((view) => writerTags(view, host));
     const tags = [...writer, ...newTags, await recordStart(this.#term)];
     const { id: snapshotId } = await repository.backup({ ...files, host, tags });
+    const made = { id: snapshotId, timeMs: env.nowMs(), host, tags, isIncomplete: false };
+    this.#known.set(id, [...snapshots, made]);
     // No older backup is removed for one that is incomplete. Restic skips a path that is gone when it starts.
     if (absent > 0 || (await existing(present)).length < present.length)
       throw new Error('the manager lacks layers of stored images; see "skein image ls"');
     await requireWriter(this.#term, target.target.name, signal);
-    let cause = await repository.forget(host, RETENTION, keptTags).then(() => undefined, whyOf);
-    let prunedMs = saved?.prunedMs ?? 0;
-    if (saved !== undefined && env.nowMs() >= prunedMs + MAINTENANCE_INTERVAL_MS) {
+    const prunes = saved !== undefined && env.nowMs() >= prunedMs + MAINTENANCE_INTERVAL_MS;
+    let cause: string | undefined;
+    if (skips === 0 || prunes) {
+      cause = await repository.forget(host, RETENTION, keptTags).then(() => undefined, whyOf);
+      skips = SAVES_PER_RETENTION;
+    }
+    if (prunes) {
       await repository.check(saved.snapshotId === '' ? 'all' : 'sample');
       cause ??= await repository.prune().then(() => undefined, whyOf);
       prunedMs = env.nowMs();
     }
     signal.throwIfAborted();
-    this.#saved.set(id, { fingerprint, snapshotId, prunedMs });
+    this.#saved.set(id, {
+      fingerprint,
+      snapshotId,
+      prunedMs,
+      skips: cause === undefined ? skips - 1 : 0,
+    });
     return cause;
   }
 

@@ -16,7 +16,12 @@ import { makePoint } from './point.ts';
 import { allTargets } from './stored.ts';
 import type { ClusterState } from './cluster-state.ts';
 import type { Term } from './term.ts';
-import { type Group, type Member, unfinishedRestoreText } from './volume-backup.ts';
+import {
+  type Group,
+  type GroupOutcome,
+  type Member,
+  unfinishedRestoreText,
+} from './volume-backup.ts';
 import { PREVIEWS_ARE_EXPENDABLE } from '../stack-policies.ts';
 
 function onlyTarget(view: View, volume: string): string {
@@ -67,23 +72,39 @@ export async function createBackups(
     [...new Set(recordIds)].map((id) => memberOf(view, id, target)),
   );
   const backups: CreatedBackup[] = [];
-  const errors: string[] = [];
-  const warnings: string[] = [];
-  for (const group of term.store.view((view) => pointGroups(view, members))) {
-    const ids = group.map(({ id }) => id);
-    const order = { group, parts: group, isScheduled: false, isOfDeployer };
-    const outcome = await term.queue.run(ids, () => makePoint(term, order, signal));
-    backups.push(...outcome.created);
-    errors.push(...outcome.errors);
-    warnings.push(...outcome.warnings);
+  const stored = Promise.withResolvers<readonly CreatedBackup[]>();
+  async function makePoints(): Promise<GroupOutcome[]> {
+    const groups = term.store.view((view) => pointGroups(view, members));
+    const outcomes: GroupOutcome[] = [];
+    for (const group of groups) {
+      const ids = group.map(({ id }) => id);
+      const onStored = (created: readonly CreatedBackup[]): void => {
+        if (group === groups.at(-1)) stored.resolve([...backups, ...created]);
+      };
+      const order = { group, parts: group, isScheduled: false, isOfDeployer, onStored };
+      const outcome = await term.queue.run(ids, () => makePoint(term, order, signal));
+      backups.push(...outcome.created);
+      outcomes.push(outcome);
+    }
+    return outcomes;
   }
-  const done = members.filter(({ id }) => backups.some(({ backup }) => backup.recordId === id));
+  const points = makePoints();
+  // The state must name the new backups, but need not wait until the last point's old ones are removed.
+  const made = await Promise.race([stored.promise, points.then(() => backups)]);
+  const done = members.filter(({ id }) => made.some(({ backup }) => backup.recordId === id));
   // Each saved state displaces an older one.
   const when = isOfDeployer ? 'if absent' : 'always';
+  const errors: string[] = [];
+  const warnings: string[] = [];
+  const options = { retention: points, onWarning: (text: string) => void warnings.push(text) };
   for (const [first, ...others] of Map.groupBy(done, ({ backup }) => backup.to).values()) {
-    const warn = (text: string): void => void warnings.push(text);
-    const error = first && (await cluster.save([first, ...others], when, signal, warn));
+    const error = first && (await cluster.save([first, ...others], when, signal, options));
     if (error !== undefined) errors.push(error);
   }
-  return { backups, errors, warnings };
+  const outcomes = await points;
+  return {
+    backups,
+    errors: [...outcomes.flatMap((each) => each.errors), ...errors],
+    warnings: [...outcomes.flatMap((each) => each.warnings), ...warnings],
+  };
 }

@@ -2,6 +2,7 @@
 import { DEFAULT_RETENTION } from '../../../../shared/model/backups/backups.ts';
 import { pointIdOf, restorePoints } from '../../../../shared/model/backups/restore-points.ts';
 import { millisOf } from '../../../../shared/model/time.ts';
+import { sideBySide } from '../../../../shared/restic/side-by-side.ts';
 import { releasesOf } from '../../releases/stored.ts';
 import { backupStateOf, snapshotsInUse } from '../backup-state.ts';
 import { expiredPoints } from './expiry.ts';
@@ -18,22 +19,19 @@ type Reader = Pick<Term, 'store' | 'open' | 'queue' | 'clusterId' | 'stacks'>;
 const keyOf = ({ target, recordId }: Place): string => `${recordId} ${target.toLowerCase()}`;
 
 /** Reads each repository once, if its volume was ever backed up there. */
-async function readHistories(term: Reader, places: readonly Place[], signal: AbortSignal) {
-  const histories = [];
-  for (const place of new Map(places.map((each) => [keyOf(each), each])).values()) {
-    const hasRepository = term.store.view((view) =>
+function readHistories(term: Reader, places: readonly Place[], signal: AbortSignal) {
+  const hasRepository = (place: Place): boolean =>
+    term.store.view((view) =>
       allTargets(view).some(
         ({ target }) =>
           target.name.toLowerCase() === place.target.toLowerCase() &&
           backupStateOf(view, place.recordId)?.targetIds.includes(target.id),
       ),
     );
-    if (!hasRepository) continue;
-    histories.push(
-      await readHistory(term, place, signal, (each) => readSnapshots(term, place, each)),
-    );
-  }
-  return histories;
+  const distinct = [...new Map(places.map((each) => [keyOf(each), each])).values()];
+  return sideBySide(distinct.filter(hasRepository), (place) =>
+    readHistory(term, place, signal, (each) => readSnapshots(term, place, each)),
+  );
 }
 
 /** The points of these repositories, including the parts whose volumes were removed or now use another target. */

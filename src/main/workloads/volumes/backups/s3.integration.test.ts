@@ -11,7 +11,7 @@ import { test } from 'node:test';
 import { BACKUP_PROGRAMS } from '../../../../../test/support/backup-programs.ts';
 import { until } from '../../../../../test/support/until.ts';
 import { StoredBackupTarget } from '../../../../shared/wire/gen/backups.ts';
-import { bucketUrl, changeS3Object, listS3Directories } from './s3.ts';
+import { bucketUrl, changeS3Object, listS3Names } from './s3.ts';
 import { tryTarget } from './target-trial.ts';
 
 const CREDENTIALS = { AWS_ACCESS_KEY_ID: 'test', AWS_SECRET_ACCESS_KEY: 'se/cr+et' };
@@ -39,7 +39,7 @@ test(
       () => /http:\/\/127\.0\.0\.1:\d+/.exec(log)?.[0],
     );
     const list = (path: string, credentials: Record<string, string> = CREDENTIALS) =>
-      listS3Directories(`s3:${server}/${path}`, credentials, t.signal);
+      listS3Names(`s3:${server}/${path}`, credentials, t.signal);
     assert.deepEqual((await list(prefix)).toSorted(), names);
     const v1 = await list(prefix, { ...CREDENTIALS, 's3.list-objects-v1': 'true' });
     assert.deepEqual(v1.toSorted(), names);
@@ -48,6 +48,13 @@ test(
       await changeS3Object(method, `s3:${server}/${prefix}/file`, CREDENTIALS, t.signal);
       assert.equal(existsSync(join(root.path, prefix, 'file')), method === 'PUT');
     }
+    const files = await listS3Names(
+      `s3:${server}/${prefix}/data-0`,
+      CREDENTIALS,
+      t.signal,
+      'files',
+    );
+    assert.deepEqual(files, ['config']);
     await assert.rejects(
       list(prefix, { ...CREDENTIALS, AWS_SECRET_ACCESS_KEY: 'wrong' }),
       /status 403: .*signature/,
@@ -68,7 +75,7 @@ test("[BAK18] a request is repeated for the bucket's region, and another answer 
   const address = server.address();
   const location = `s3:http://127.0.0.1:${typeof address === 'object' && address?.port}/bucket/v`;
   const list = () =>
-    listS3Directories(location, { ...CREDENTIALS, AWS_SESSION_TOKEN: 'token' }, t.signal);
+    listS3Names(location, { ...CREDENTIALS, AWS_SESSION_TOKEN: 'token' }, t.signal);
   assert.deepEqual(await list(), ['a-1']);
   body = '<html>Sign in</html>';
   await assert.rejects(list(), /it is not a listing/);
@@ -105,7 +112,7 @@ test('[BAK73] a request is repeated after a server error or a reset, but not aft
   await once(server.listen(0, '127.0.0.1'), 'listening');
   const address = server.address();
   const location = `s3:http://127.0.0.1:${typeof address === 'object' && address?.port}/bucket/v`;
-  const list = () => listS3Directories(location, CREDENTIALS, t.signal);
+  const list = () => listS3Names(location, CREDENTIALS, t.signal);
   failures = [503, 'reset'];
   assert.deepEqual(await list(), ['a']);
   failures = [500, 429];

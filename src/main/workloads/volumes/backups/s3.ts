@@ -157,11 +157,12 @@ export async function changeS3Object(
   if (reply.status >= 300) throw new Error(printable(causeIn(reply, 'it gives no cause')));
 }
 
-/** The names of the directories directly below the location; none if the bucket does not exist. */
-export async function listS3Directories(
+/** The names of the directories, or of the files, directly below the location; none if the bucket does not exist. */
+export async function listS3Names(
   location: string,
   credentials: Credentials,
   signal: AbortSignal,
+  kind: 'directories' | 'files' = 'directories',
 ): Promise<string[]> {
   const { parts, call } = openBucket(location, credentials, signal);
   const prefix = `${parts.join('/')}/`;
@@ -177,7 +178,7 @@ export async function listS3Directories(
         printable(`cannot list ${location}: ${causeIn(reply, 'it is not a listing')}`),
       );
     }
-    const below = textsOf(body, 'Prefix').filter(
+    const below = textsOf(body, kind === 'files' ? 'Key' : 'Prefix').filter(
       (each) => each.startsWith(prefix) && each !== prefix,
     );
     names.push(...below.map((each) => each.slice(prefix.length).replace(/\/$/, '')));
