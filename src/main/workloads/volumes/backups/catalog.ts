@@ -218,8 +218,8 @@ export async function listBackups(
   );
   const ofOwn = await read(own);
   // A point keeps its parts when a volume leaves the stack, as an external one does when the stack is removed (BAK83).
-  const parts = partsOf(stack, ofOwn);
-  const former = found.filter((each) => !own.includes(each) && parts.has(each.recordId));
+  const named = partsOf(stack, ofOwn);
+  const former = found.filter((each) => !own.includes(each) && named.has(each.recordId));
   const listed = [...ofOwn, ...(await read(former))];
   const backups = listed
     .filter(({ recordId, point }) => isOfStack(recordId) === true || point?.stack === stack)
