@@ -1,118 +1,136 @@
 /**
- * Measures how long a CLI command takes from start to exit: `skein` from source and as the single
- * binary (from `npm run build:binary`), compared with Docker's CLI and an empty Node process. Each
- * round runs every command once. Each CLI queries its own manager, which has one service.
+ * Everyday commands on a small and a large input, beside Docker, Compose or restic. bench/README.md describes the method.
+ *
+ *     npm run bench -- commands --rows restart,backup --rounds 5 -- --base-binary ./older-skein
  */
 import assert from 'node:assert/strict';
-import { existsSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
-import { join } from 'node:path';
-import { DockerEngine, whyNoEngine } from '../test/support/dockerd.ts';
-import { LabNetwork } from '../test/support/lab-network.ts';
-import { type Times, timedRun } from '../test/support/timed-run.ts';
 import { Undo } from '../test/support/undo.ts';
+import { DOWN, PROJECTS, type Row } from './commands/projects.ts';
+import { Side, type Timed, whyNoCommands } from './commands/sides.ts';
 import type { Bench, Session } from './kit/bench.ts';
-import { onDisk } from './raft/disk.ts';
-import { DockerManager } from './support/docker-manager.ts';
-import { SkeinManager } from './support/skein-manager.ts';
+import { CannotRun } from './kit/cannot-run.ts';
+import { count, parseFlags, select } from './kit/flags.ts';
+import { median, ratios } from './kit/stats.ts';
+import { TOOL_OPTIONS, toolsOf } from './support/binary.ts';
+import { alignerOf, cell } from './tasks/table.ts';
 
-const ROOT = join(import.meta.dirname, '..');
-const FILE = join(ROOT, 'out', 'skein');
-const SHAPE = { name: 'shown', replicas: 3 } as const;
+const ROWS = Object.values(PROJECTS).flatMap(({ rows }) => Object.entries(rows));
 
-type Command = {
-  readonly name: string;
-  readonly words: readonly string[];
-  /** A pattern that the command's output must match. */
-  readonly description: RegExp;
-  readonly goalMs?: number;
-};
+const USAGE = `Usage: npm run bench -- commands [-- FLAGS]
 
-function timed({ name, words, description }: Command): Times {
-  const { stdout, ...times } = timedRun(words);
-  assert.match(stdout, description, name);
-  return times;
-}
+  --rows LIST         the rows to run, separated by commas (default: all)
+  --rounds N          how often each row runs (default: 3, and 1 for a million lines)
+  --binary FILE       the single file to measure (default: it is built)
+  --base-binary FILE  also measures this one, as the subject "base"
+  --subjects LIST     some of skein, base and peer (default: all)
 
-/**
- * Starts a Docker swarm manager and returns the Docker commands to time; none if no engine can run.
- */
-async function dockerCommands(directory: string, session: Session, undo: Undo) {
-  const why = session.size === 'tiny' ? 'not at this size' : whyNoEngine();
-  if (why !== undefined) {
-    session.note(`without Docker's client: ${why}`);
-    return [];
+The rows:
+${ROWS.map(([name, { title }]) => `  ${name.padEnd(18)}  ${title}`).join('\n')}
+`;
+
+type Results = ReadonlyMap<string, readonly Timed[]>;
+
+async function measure(
+  all: readonly Side[],
+  stack: string,
+  row: Row,
+  rounds: number,
+): Promise<Results> {
+  const sides = all.filter((side) => side.textOf(row.run) !== undefined);
+  const results = new Map<string, Timed[]>();
+  for (let round = 0; round < rounds; round += 1) {
+    for (const side of round % 2 === 0 ? sides : sides.toReversed()) {
+      await side.run(stack, row.before, round);
+      const timed = (await side.run(stack, row.run, round)) ?? assert.fail();
+      if (row.prints !== undefined) assert.match(timed.output, row.prints);
+      await side.run(stack, row.after, round);
+      results.getOrInsert(side.name, []).push(timed);
+    }
   }
-  const { address, prefix } = new LabNetwork(undo).namespace();
-  const flags = ['--bip=172.31.255.1/24'];
-  const engine = await DockerEngine.start({ directory, undo, prefix, flags });
-  const manager = await DockerManager.init(engine, address);
-  await manager.create(SHAPE);
-  const client = await engine.docker('version', '--format={{.Client.Version}}');
-  session.note(`Docker Engine ${await manager.version()}, client ${client}`);
-  const docker = ['docker', '-H', `unix://${engine.socketPath}`];
-  return [
-    { name: 'docker --version', words: ['docker', '--version'], description: /^Docker version/ },
-    { name: 'docker service ls', words: [...docker, 'service', 'ls'], description: /shown/ },
-  ];
+  return results;
 }
 
-function skeinCommands(socket: string, session: Session): readonly Command[] {
-  const isBuilt = existsSync(FILE);
-  if (!isBuilt) session.note('without the single file: "npm run build:binary" makes it');
-  const variants = [
-    { variant: 'from the file', skein: FILE, goalMs: 120 },
-    { variant: 'from source', skein: join(ROOT, 'bin', 'skein'), goalMs: 300 },
+type Line = { readonly cells: readonly string[]; readonly ratio: number };
+
+/** Records a row's figures, and returns its line of the table. */
+function report(
+  session: Session,
+  scenario: string,
+  names: readonly string[],
+  results: Results,
+): Line {
+  const figure = (
+    side: string,
+    metric: string,
+    unit: string,
+    values?: readonly number[],
+  ): string => {
+    if (values === undefined) return '';
+    session.record({ scenario, side, metric, unit, better: 'less' }, values);
+    return cell(values, unit);
+  };
+  const secondsOf = (name: string) => results.get(name)?.map(({ seconds }) => seconds);
+  const sharesOf = (name: string): number[] | undefined => {
+    const [own, other] = [secondsOf('skein'), secondsOf(name)];
+    return own && other && ratios(own, other);
+  };
+  const memory = names.map((name) => {
+    const peaks = results.get(name)?.map(({ clientMib }) => clientMib);
+    figure(name, 'client', 'MiB', peaks);
+    return peaks === undefined ? '-' : Math.round(Math.max(...peaks));
+  });
+  const cells = [
+    scenario,
+    ...names.map((name) => figure(name, 'wall', 's', secondsOf(name))),
+    ...names.slice(1).map((name) => figure(`skein / ${name}`, 'ratio', 'x', sharesOf(name))),
+    memory.join('; '),
   ];
-  return variants.slice(isBuilt ? 0 : 1).flatMap(({ variant, skein, goalMs }) => [
-    { name: `skein --version, ${variant}`, words: [skein, '--version'], description: /^skein\/\d/ },
-    {
-      name: `skein service ls, ${variant}`,
-      words: [skein, 'service', 'ls', '--socket', socket],
-      description: /shown/,
-      goalMs,
-    },
-  ]);
+  return { cells, ratio: median(sharesOf(names.at(-1) ?? '') ?? [0]) };
 }
 
 async function run(session: Session): Promise<void> {
+  const text = { type: 'string' } as const;
+  const options = { ...TOOL_OPTIONS, rows: text, rounds: text };
+  const flags = parseFlags({ args: [...session.args], options });
+  const all = ROWS.map(([name]) => name);
+  const usual = session.size === 'tiny' ? 'help,env,service-logs' : all.join();
+  const chosen = select('rows', flags.rows ?? usual, all);
+  const rounds = count('rounds', flags.rounds);
+  const why = whyNoCommands();
+  if (why !== undefined) throw new CannotRun(why);
+  const tools = toolsOf(flags, session, 'peer');
+  const names = tools.map(({ name }) => name);
   using undo = new Undo();
-  const directory = mkdtempSync(join(onDisk(), 'skein-bench-commands-'));
-  undo.add('remove the files', () => rmSync(directory, { recursive: true }));
-  const [docker, own] = ['docker', 'skein'].map((name) => join(directory, name));
-  assert(docker !== undefined && own !== undefined);
-  for (const folder of [docker, own]) mkdirSync(folder);
-  const manager = await SkeinManager.start({ directory: own, host: '127.0.0.1', port: 0, undo });
-  await manager.create(SHAPE);
-  const commands: readonly Command[] = [
-    { name: 'node -e 0', words: [process.execPath, '-e', '0'], description: /^$/ },
-    ...(await dockerCommands(docker, session, undo)),
-    ...skeinCommands(join(own, 'control.sock'), session),
-  ];
-  const rounds = session.pick({ tiny: 1, short: 15, full: 50 });
-  // An untimed first round warms the page cache and Node's compile cache.
-  for (const command of commands) timed(command);
-  const samples = commands.map((): Times[] => []);
-  for (let round = 0; round < rounds; round += 1) {
-    for (const [at, command] of commands.entries()) samples[at]?.push(timed(command));
+  const sides: Side[] = [];
+  for (const tool of tools) sides.push(await Side.start(tool, undo));
+  const lines: Line[] = [];
+  try {
+    for (const [stack, { files, setUp, warmUp, rows }] of Object.entries(PROJECTS)) {
+      const own = Object.entries(rows).filter(([name]) => chosen.includes(name));
+      if (own.length === 0) continue;
+      session.note(`preparing ${own.map(([name]) => name).join(', ')} ...`);
+      for (const side of sides) side.write(stack, files);
+      await Promise.all(sides.map((side) => side.run(stack, setUp)));
+      for (const side of sides) await side.run(stack, warmUp);
+      for (const [, row] of own) {
+        const total = rounds ?? row.rounds ?? session.pick({ tiny: 1, short: 3, full: 9 });
+        const line = report(session, row.title, names, await measure(sides, stack, row, total));
+        session.note(`  ${line.cells.join('  ')}`);
+        lines.push(line);
+      }
+      await Promise.all(sides.map((side) => side.run(stack, DOWN)));
+    }
+  } finally {
+    const head = ['', ...names, ...names.slice(1).map((name) => `skein / ${name}`), "Clients' MiB"];
+    const table = [head, ...lines.toSorted((a, b) => b.ratio - a.ratio).map(({ cells }) => cells)];
+    session.note(['', ...table.map(alignerOf(table))].join('\n'));
   }
-  for (const [at, { name: side, goalMs }] of commands.entries()) {
-    const label = { scenario: 'one command', side, unit: 'ms', better: 'less' } as const;
-    const goal = goalMs === undefined ? undefined : { atMost: goalMs };
-    const of = samples[at] ?? [];
-    session.record(
-      { ...label, metric: 'wall', goal },
-      of.map(({ wallMs }) => wallMs),
-    );
-    session.record(
-      { ...label, metric: 'cpu' },
-      of.map(({ cpuMs }) => cpuMs),
-    );
-  }
-  await manager.stop();
 }
 
 export const bench: Bench = {
-  about:
-    "how long commands take: skein from source and from one file, Docker's client, an empty Node",
+  about: 'everyday commands on a small and a large input, beside Docker, Compose or restic',
+  usage: USAGE,
+  onRequest: true,
+  hasTable: true,
   run,
 };

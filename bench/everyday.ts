@@ -5,20 +5,17 @@
  *     npm run bench -- everyday --rows large,large-containerd -- --base-binary ./older-skein
  */
 import assert from 'node:assert/strict';
-import { existsSync } from 'node:fs';
-import { resolve } from 'node:path';
-import { skeinCommand } from '../test/support/skein-command.ts';
 import { Undo } from '../test/support/undo.ts';
 import { until } from '../test/support/until.ts';
 import { EARLY_DEPLOYS, LARGE_ROWS, measureLargeImage } from './everyday/large-image.ts';
 import type { Shape } from './everyday/project.ts';
-import { type Place, type Side, startSides, type Tool, whyNoSides } from './everyday/sides.ts';
+import { type Place, type Side, startSides, whyNoSides } from './everyday/sides.ts';
 import { visit, visitDuring, type Visited } from './everyday/visitor.ts';
 import type { Bench, Session } from './kit/bench.ts';
 import { CannotRun } from './kit/cannot-run.ts';
 import { count, parseFlags, select } from './kit/flags.ts';
 import { median, ratios, short } from './kit/stats.ts';
-import { skeinBinary } from './support/binary.ts';
+import { TOOL_OPTIONS, toolsOf } from './support/binary.ts';
 
 const ONE: Shape = { replicas: 1, interval: '5s' };
 const UNCHANGED = { title: 'unchanged', shape: ONE, isEdited: false, rounds: 3 };
@@ -29,12 +26,15 @@ type Row = {
   readonly title: string;
   readonly shape: Shape;
   readonly isEdited: boolean;
+  /** The stack is removed before each round. */
+  readonly isFirst?: boolean;
   readonly rounds: number;
   readonly place: Place;
 };
 
 /** The rows are ordered so that adjacent ones can share their preparatory deploy. */
 const ROWS: Readonly<Record<string, Row>> = {
+  first: { ...LINE, title: 'first deploy', isFirst: true, place: 'local' },
   unchanged: { ...UNCHANGED, place: 'local' },
   line: { ...LINE, place: 'local' },
   'unchanged-far': { ...UNCHANGED, place: 'far' },
@@ -42,20 +42,6 @@ const ROWS: Readonly<Record<string, Row>> = {
   'replicas-far': { ...REPLICAS, place: 'far' },
   replicas: { ...REPLICAS, place: 'local' },
 };
-
-type ToolFlags = Partial<Record<'subjects' | 'binary' | 'base-binary', string>>;
-
-function toolsOf(flags: ToolFlags, session: Session): Tool[] {
-  const base = flags['base-binary'];
-  if (base !== undefined && !existsSync(base))
-    throw new CannotRun(`--base-binary ${base} does not exist`);
-  const all = ['skein', ...(base === undefined ? [] : ['base']), 'compose'];
-  return select('subjects', flags.subjects ?? all.join(','), all).map((name) => {
-    if (name === 'compose') return { name };
-    const binary = name === 'base' ? base : skeinBinary(flags.binary, session);
-    return { name, skein: binary === undefined ? skeinCommand() : [resolve(binary)] };
-  });
-}
 
 /** Deploys the row's project once, so that caches are warm and only the code changes afterwards. */
 async function prepare(side: Side, { place, shape }: Row): Promise<void> {
@@ -68,7 +54,8 @@ async function prepare(side: Side, { place, shape }: Row): Promise<void> {
   );
 }
 
-async function measure(side: Side, { place, shape, isEdited }: Row): Promise<Visited> {
+async function measure(side: Side, { place, shape, isEdited, isFirst }: Row): Promise<Visited> {
+  if (isFirst) await side.remove(place);
   if (isEdited) await side.edit(place, shape);
   const visited = await visitDuring(side.address, side.version, () => side.deploy(place));
   const isServed = (await visit(side.address)) === side.version;
@@ -104,17 +91,19 @@ function cell(values: readonly number[]): string {
 function report(
   session: Session,
   scenario: string,
-  { isEdited }: Row,
+  { isEdited, isFirst }: Row,
   results: ReadonlyMap<string, readonly Visited[]>,
 ): void {
   const own = results.get('skein')?.map(({ endsSeconds }) => endsSeconds);
   for (const [side, rounds] of results) {
     const serves = isEdited ? rounds.flatMap(({ servesSeconds }) => servesSeconds ?? []) : [];
+    const lastOld = rounds.flatMap(({ lastOldSeconds }) => lastOldSeconds ?? []);
     const ends = rounds.map(({ endsSeconds }) => endsSeconds);
-    const failed = rounds.map((each) => each.failed);
+    const failed = isFirst ? [] : rounds.map((each) => each.failed);
     const shares = own === undefined || side === 'skein' ? [] : ratios(own, ends);
     const figures = [
       ['new code serves', 's', serves],
+      ['last old answer', 's', lastOld],
       ['command ends', 's', ends],
       ['failed', 'requests', failed],
       ["Skein's share of the time", 'times', shares],
@@ -144,11 +133,10 @@ function reportLarge(session: Session, title: string, all: ReadonlyMap<string, n
 
 async function run(session: Session): Promise<void> {
   const text = { type: 'string' } as const;
-  const tools = { subjects: text, binary: text, 'base-binary': text };
   const flags = parseFlags({
     args: [...session.args],
     options: {
-      ...tools,
+      ...TOOL_OPTIONS,
       rows: text,
       rounds: text,
       ms: text,
@@ -163,7 +151,7 @@ async function run(session: Session): Promise<void> {
   const roundTripMs = count('ms', flags.ms) ?? 50;
   const why = whyNoSides();
   if (why !== undefined) throw new CannotRun(why);
-  const chosen = toolsOf(flags, session);
+  const chosen = toolsOf(flags, session, 'compose');
   const commands = new Map(chosen.flatMap(({ name, skein }) => (skein ? [[name, skein]] : [])));
   const mib = count('mib', flags.mib) ?? session.pick({ tiny: 2, short: 1024, full: 1024 });
   for (const [name, store] of Object.entries(LARGE_ROWS)) {
@@ -179,9 +167,8 @@ async function run(session: Session): Promise<void> {
   );
   using undo = new Undo();
   const sides = await startSides(undo, chosen, roundTripMs);
-  session.note(
-    line('', '', 'new code serves, s', 'command ends, s', 'failed requests', 'skein / this'),
-  );
+  const times = ['new code serves, s', 'last old answer, s', 'command ends, s'];
+  session.note(line('', '', ...times, 'failed requests', 'skein / this'));
   let last: Row | undefined;
   for (const row of names.flatMap((name) => ROWS[name] ?? [])) {
     if (row.place !== last?.place || row.shape !== last.shape)

@@ -1,5 +1,5 @@
 /**
- * Plots the time of a creation from 10,000 tasks to a million, without a network and on one large network.
+ * Plots the time of a creation from 10,000 tasks to a million, without a network, on one large network, and with a network for each stack.
  *
  *     npm run bench -- growth docs/reference/growth.svg --full
  */
@@ -8,31 +8,39 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import type { Bench, Session } from './kit/bench.ts';
 import { type Line, linePlot } from './kit/line-plot.ts';
-import { create, createOnOneNetwork, type Row } from './million/rows.ts';
+import { create, createOnOneNetwork, createOnStackNetworks, type Row } from './million/rows.ts';
 import { announce, runRow } from './million/run.ts';
 
 type Counts = readonly number[];
+type Series = 'plain' | 'networked' | 'stacks';
 
 /** Every size keeps the ratio of the `million` benchmark: 200 tasks per worker. */
 const WORKERS_PER_SERVICE = 5;
+const STACK_REPLICAS = 10;
 
 function seriesOf(session: Session): ReadonlyMap<string, readonly Row[]> {
   const replicas = session.size === 'tiny' ? 10 : 1000;
-  // The numbers of services. The networked series stops earlier, because one network's messages
+  // The numbers of services. The series with networks stop earlier, because a network's messages
   // grow with its tasks times its nodes.
-  const { plain, networked } = session.pick<{ plain: Counts; networked: Counts }>({
-    tiny: { plain: [1, 2], networked: [1] },
-    short: { plain: [10, 30, 100], networked: [10, 30] },
-    full: { plain: [10, 30, 100, 300, 1000], networked: [10, 30, 100] },
+  const { plain, networked, stacks } = session.pick<Record<Series, Counts>>({
+    tiny: { plain: [1, 2], networked: [1], stacks: [1] },
+    short: { plain: [10, 30, 100], networked: [10, 30], stacks: [10, 30] },
+    full: { plain: [10, 30, 100, 300, 1000], networked: [10, 30, 100], stacks: [10, 30, 100] },
   });
-  const rowsOf = (counts: Counts, row: Pick<Row, 'run' | 'hasNetworks'>): Row[] =>
+  const rowsOf = (counts: Counts, row: Pick<Row, 'run' | 'hasNetworks'>, parts = 1): Row[] =>
     counts.map((services) => {
-      const size = { services, replicas, workers: services * WORKERS_PER_SERVICE };
+      const workers = services * WORKERS_PER_SERVICE;
+      const size = { services: services * parts, replicas: replicas / parts, workers };
       return { ...row, size, managers: 1 };
     });
   return new Map([
     ['Without a network', rowsOf(plain, { run: create })],
     ['One network, with ports', rowsOf(networked, { run: createOnOneNetwork, hasNetworks: true })],
+    // The same number of tasks, in services of ten replicas. A stack has five of them.
+    [
+      'A network for each stack',
+      rowsOf(stacks, { run: createOnStackNetworks, hasNetworks: true }, replicas / STACK_REPLICAS),
+    ],
   ]);
 }
 
@@ -69,7 +77,8 @@ async function run(session: Session): Promise<void> {
 }
 
 export const bench: Bench = {
-  about: 'a plot of the creation from 10,000 tasks on, with and without one large network [FILE]',
+  about:
+    'a plot of the creation from 10,000 tasks on, with no network, one large one, or many [FILE]',
   onRequest: true,
   run,
 };

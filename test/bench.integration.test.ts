@@ -5,6 +5,7 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
+import { whyNoCommands } from '../bench/commands/sides.ts';
 import { whyNoSides } from '../bench/everyday/sides.ts';
 import type { GoalRow } from '../bench/kit/bench.ts';
 import { judge } from '../bench/kit/goal-table.ts';
@@ -33,6 +34,7 @@ function bench(...args: readonly string[]): { readonly status: number | null; ou
 }
 
 const WHY_NOT: Readonly<Record<string, () => string | undefined>> = {
+  commands: whyNoCommands,
   everyday: whyNoSides,
   peers: () => whyNoEngine('28'),
   traffic: whyNoTraffic,

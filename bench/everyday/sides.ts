@@ -6,18 +6,13 @@ import { bootLaptop, SETUP, whyNoLaptop } from '../../test/support/laptop.ts';
 import { whyNoLatency } from '../../test/support/latency.ts';
 import type { SshHost } from '../../test/support/ssh-hosts.ts';
 import type { Undo } from '../../test/support/undo.ts';
+import type { Tool } from '../support/binary.ts';
 import { COMPOSE_IMAGE, forCompose, forSkein, projectFiles, type Shape } from './project.ts';
 
 const IMAGES = ['node', 'postgres'];
 
 /** Where the deploy command runs: on the server itself (`local`), or on the laptop (`far`). */
 export type Place = 'local' | 'far';
-
-export type Tool = {
-  readonly name: string;
-  /** The command line that runs Skein. Undefined if the tool is Compose. */
-  readonly skein?: readonly string[];
-};
 
 export const whyNoSides = (): string | undefined =>
   whyNoLaptop() ?? whyNoLatency() ?? whyNoDockerPlugins();
@@ -68,8 +63,17 @@ export class Side {
 
   /** Builds and deploys, and returns the output. @throws Error if that fails */
   deploy(place: Place): Promise<string> {
+    return this.#inProject(place, 'deploy', COMPOSE_UP);
+  }
+
+  /** Removes the stack and its data. The build cache stays. */
+  remove(place: Place): Promise<string> {
+    return this.#inProject(place, 'stack rm --volumes --yes shop', 'docker compose down --volumes');
+  }
+
+  #inProject(place: Place, skein: string, compose: string): Promise<string> {
     const engine = place === 'far' ? `export DOCKER_HOST=ssh://root@${this.address}` : '';
-    const script = this.#skein === undefined ? `${engine}\n${COMPOSE_UP}` : '../skein deploy';
+    const script = this.#skein === undefined ? `${engine}\n${compose}` : `../skein ${skein}`;
     return this.#run(place, `cd shop\n${script}`);
   }
 

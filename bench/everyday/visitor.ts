@@ -23,6 +23,8 @@ export function visit(address: string): Promise<string | undefined> {
 export type Visited = {
   /** Seconds until the first response with the expected version. Undefined if there was none. */
   readonly servesSeconds: number | undefined;
+  /** Seconds until the last response with another version. Undefined if there was none. */
+  readonly lastOldSeconds: number | undefined;
   readonly endsSeconds: number;
   readonly failed: number;
   readonly output: string;
@@ -37,15 +39,17 @@ export async function visitDuring(
   const elapsed = (): number => (performance.now() - startMs) / 1000;
   const visits: Promise<void>[] = [];
   let servesSeconds: number | undefined;
+  let lastOldSeconds: number | undefined;
   let failed = 0;
   async function visitOnce(): Promise<void> {
     const body = await visit(address);
     if (body === undefined) failed += 1;
-    if (body === version) servesSeconds ??= elapsed();
+    else if (body === version) servesSeconds ??= elapsed();
+    else lastOldSeconds = elapsed();
   }
   const timer = setInterval(() => visits.push(visitOnce()), EVERY_MS);
   const output = await command().finally(() => clearInterval(timer));
   const endsSeconds = elapsed();
   await Promise.all([...visits, visitOnce()]);
-  return { servesSeconds, endsSeconds, failed, output };
+  return { servesSeconds, lastOldSeconds, endsSeconds, failed, output };
 }

@@ -239,14 +239,14 @@ function commits(): GoalRow[] {
   return [{ work, ...from, unit, goal: { atMost: 2 }, command: 'log' }];
 }
 
-function commands(): GoalRow[] {
-  const from = { bench: 'commands', scenario: /./, metric: 'wall', unit: 'ms' };
+function startup(): GoalRow[] {
+  const from = { bench: 'startup', scenario: /./, metric: 'wall', unit: 'ms' };
   return [
     { variant: 'from the file', atMost: 120 },
     { variant: 'from source', atMost: 300 },
   ].map(({ variant, atMost }) => {
     const side = `skein service ls, ${variant}`;
-    return { work: side, ...from, side, goal: { atMost }, command: 'commands' };
+    return { work: side, ...from, side, goal: { atMost }, command: 'startup' };
   });
 }
 
@@ -345,7 +345,7 @@ export const GOALS: readonly GoalRow[] = [
   ...flatness(),
   ...sessions(),
   ...commits(),
-  ...commands(),
+  ...startup(),
   ...dockerApi(),
   ...problems(),
   ...edge(),

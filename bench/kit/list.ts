@@ -30,6 +30,7 @@ export const BENCHES: Readonly<Record<string, () => Promise<{ readonly bench: Be
   usage: () => import('../usage.ts'),
   metrics: () => import('../metrics.ts'),
   console: () => import('../console.ts'),
+  startup: () => import('../startup.ts'),
   commands: () => import('../commands.ts'),
   memory: () => import('../memory.ts'),
   volumes: () => import('../volumes.ts'),

@@ -89,6 +89,9 @@ export async function create(
     [shape, 'peak memory', 'MiB', peakBytes / 2 ** 20],
     [shape, 'private memory afterwards', 'MiB', anonymous / 2 ** 20],
     [shape, 'sent to workers', 'MB', sentBytes({ traffic }) / 1e6],
+    ...(cluster.networkId === undefined ? [] : (['networks', 'ports'] as const)).map(
+      (feed): Figure => [shape, `of that, for ${feed}`, 'MB', sentBytes({ traffic }, [feed]) / 1e6],
+    ),
   ];
 }
 
@@ -181,7 +184,8 @@ async function busy(cluster: Cluster): Promise<Figure[]> {
   return [...figures, ['creation', 'time', 's', seconds]];
 }
 
-async function networks(cluster: Cluster): Promise<Figure[]> {
+/** Each stack of five services has a network of its own, and publishes no port. */
+export async function createOnStackNetworks(cluster: Cluster): Promise<Figure[]> {
   const { manager, size } = cluster;
   // Each service, task and node takes an address.
   const addresses = SERVICES_PER_NETWORK * (1 + 2 * size.replicas);
@@ -245,7 +249,7 @@ export const ROWS: Readonly<Record<(typeof ROW_NAMES)[number], Row>> = {
     size: { services: 5000, replicas: 2, workers: 50 },
     managers: 1,
     hasNetworks: true,
-    run: networks,
+    run: createOnStackNetworks,
   },
   failover: { size: TENTH, managers: 3, checked: NONE_REPLACED, run: failover },
 };

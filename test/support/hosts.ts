@@ -197,11 +197,16 @@ export class Hosts {
     ]);
   }
 
-  /** The words that run `skein` on the manager. */
-  get commandLine(): readonly [string, ...string[]] {
+  /** The arguments of `env` that run the next word on the manager, with its sockets. */
+  get clientPrefix(): readonly string[] {
     const { engine, namespace } = this.manager;
     const env = [`SKEIN_SOCKET=${this.#socket}`, `DOCKER_HOST=unix://${engine.socketPath}`];
-    return ['env', ...env, ...namespace.prefix, ...skeinCommand(this.entry)];
+    return [...env, ...namespace.prefix];
+  }
+
+  /** The words that run `skein` on the manager. */
+  get commandLine(): readonly [string, ...string[]] {
+    return ['env', ...this.clientPrefix, ...skeinCommand(this.entry)];
   }
 
   /** Runs `skein ...` on the manager, whatever its exit code. */

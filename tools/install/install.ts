@@ -79,6 +79,7 @@ const PACKAGES = {
   // Even a stable release gets each new major version.
   ...(!IS_PINNED && { chromium: 'chromium' }),
   ...(RUNS_LONG && { 'vde-switch': 'vde_switch', 'vde-wirefilter': 'wirefilter' }),
+  ...(RUNS_LONG && { time: 'time' }),
 } as const;
 
 /** What set-up installs on a node. */
