@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { shellQuote } from '../../src/shared/kit/shell-quote.ts';
-import { COMPOSE_DIRECTORY, hasCompose, NO_COMPOSE } from '../../test/compose/docker-compose.ts';
+import { COMPOSE_PLUGIN, whyNoDockerPlugins } from '../../test/support/docker-plugins.ts';
 import { DockerEngine, whyNoEngine } from '../../test/support/dockerd.ts';
 import { Hosts } from '../../test/support/hosts.ts';
 import { LabNetwork } from '../../test/support/lab-network.ts';
@@ -14,7 +14,7 @@ import type { Tool } from '../support/binary.ts';
 export function whyNoCommands(): string | undefined {
   const missing = missingCommands('restic', 'rsync', 'time');
   if (missing.length > 0) return `this machine lacks ${missing.join(', ')}`;
-  return whyNoEngine() ?? (hasCompose() ? undefined : NO_COMPOSE);
+  return whyNoEngine() ?? whyNoDockerPlugins();
 }
 
 /** Shell text for Skein, and for its peer if that has an equivalent. A single text is for both. */
@@ -30,7 +30,7 @@ export type Timed = {
 /** `inside` runs a command in the project's service `worker`. */
 const FUNCTIONS = {
   skein: 'inside() { skein exec "${STACK}_worker" -- "$@"; }',
-  peer: `compose() { ${shellQuote(join(COMPOSE_DIRECTORY, 'bin/docker-compose'))} "$@"; }
+  peer: `compose() { ${shellQuote(COMPOSE_PLUGIN)} "$@"; }
     inside() { docker exec "$STACK-worker-1" "$@"; }`,
 };
 

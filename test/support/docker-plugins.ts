@@ -5,6 +5,8 @@ import { COMPOSE_DIRECTORY, hasCompose, NO_COMPOSE } from '../compose/docker-com
 import { BUILDX_DIRECTORY } from '../docker-clients/clients.ts';
 import type { SshHost } from './ssh-hosts.ts';
 
+export const COMPOSE_PLUGIN: string = join(COMPOSE_DIRECTORY, 'bin/docker-compose');
+
 export function whyNoDockerPlugins(): string | undefined {
   if (!hasCompose()) return NO_COMPOSE;
   return existsSync(BUILDX_DIRECTORY)
@@ -16,6 +18,6 @@ export async function installDockerPlugins(host: SshHost): Promise<void> {
   await host.sh(
     'mkdir -p .docker/cli-plugins; ln -s "$@" .docker/cli-plugins',
     join(BUILDX_DIRECTORY, 'docker-buildx'),
-    join(COMPOSE_DIRECTORY, 'bin/docker-compose'),
+    COMPOSE_PLUGIN,
   );
 }
