@@ -280,6 +280,8 @@ function data(suffix: string, size: string, bytes: number): Project {
 
 /** By the name of their stack. */
 export const PROJECTS: Readonly<Record<string, Project>> = {
+  data: data('', '1 KB', 1000),
+  'data-large': data('-large', '200 MiB', BULK),
   empty,
   small,
   large: {
@@ -291,6 +293,4 @@ export const PROJECTS: Readonly<Record<string, Project>> = {
   lines: logging(1, 10_000, { 'service-logs': serviceLogs(10_000), ...storedLogs('', 1) }),
   'many-tasks': logging(20, 10_000, storedLogs('-large', 20)),
   million: logging(1, 1e6, { 'service-logs-large': { ...serviceLogs(1e6), rounds: 1 } }),
-  data: data('', '1 KB', 1000),
-  'data-large': data('-large', '200 MiB', BULK),
 };
