@@ -37,3 +37,13 @@ test('a search marks literal text', () => {
     { text: 'b' },
   ]);
 });
+
+test('a search marks a word that a color splits', () => {
+  assert.deepEqual(withMatches(spansOf('an e\x1b[31mrror, error'), 'error'), [
+    { text: 'an ' },
+    { text: 'e', match: true },
+    { text: 'rror', color: 1, match: true },
+    { text: ', ', color: 1 },
+    { text: 'error', color: 1, match: true },
+  ]);
+});

@@ -74,19 +74,27 @@ export const plainText = (line: string): string =>
     .map(({ text }) => text)
     .join('');
 
-/** Marks the first occurrences of `needle` in each span. */
+/** Marks the first occurrences of `needle`, also those that a change of color splits. */
 export function withMatches(spans: readonly Span[], needle: string): readonly Span[] {
   if (needle === '') return spans;
-  let left = SPANS_MAX;
+  const whole = spans.map(({ text }) => text).join('');
+  /** Where the matches start and end. */
+  const edges: number[] = [];
+  for (let at; edges.length < 2 * SPANS_MAX && (at = whole.indexOf(needle, edges.at(-1))) >= 0;)
+    edges.push(at, at + needle.length);
+  let [from, passed] = [0, 0];
   return spans.flatMap((span) => {
     const parts: Span[] = [];
-    let from = 0;
-    for (let at; left > 0 && (at = span.text.indexOf(needle, from)) >= 0; left--) {
-      if (at > from) parts.push({ ...span, text: span.text.slice(from, at) });
-      parts.push({ ...span, text: needle, match: true });
-      from = at + needle.length;
+    for (const end = from + span.text.length; from < end;) {
+      while ((edges[passed] ?? Infinity) <= from) passed += 1;
+      const to = Math.min(end, edges[passed] ?? end);
+      parts.push({
+        ...span,
+        text: whole.slice(from, to),
+        ...(passed % 2 === 1 && { match: true }),
+      });
+      from = to;
     }
-    if (from < span.text.length) parts.push({ ...span, text: span.text.slice(from) });
     return parts;
   });
 }

@@ -21,8 +21,13 @@ export type LogLine = {
   readonly data: Uint8Array;
 };
 
+/** What decides a line's place among the others. */
+export type LinePlace = Pick<LogLine, 'timeUs' | 'number'> & {
+  readonly task: Pick<LoggedTask, 'taskId'>;
+};
+
 /** By time, then task, then number. */
-export function compareLines(a: LogLine, b: LogLine): number {
+export function compareLines(a: LinePlace, b: LinePlace): number {
   if (a.timeUs !== b.timeUs) return a.timeUs - b.timeUs;
   if (a.task.taskId === b.task.taskId) return a.number - b.number;
   return a.task.taskId < b.task.taskId ? -1 : 1;
@@ -30,6 +35,11 @@ export function compareLines(a: LogLine, b: LogLine): number {
 
 /** Roughly what a line occupies in memory. */
 export const lineBytes = ({ data }: { readonly data: Uint8Array }): number => data.length + 128;
+
+const ESCAPE = 0x1b;
+/** Such as a color code, which a reader does not see in the middle of a word. */
+// oxlint-disable-next-line no-control-regex -- it starts with ESC
+const CONTROL_SEQUENCE = /\x1b\[[0-?]*[ -/]*[@-~]/g;
 
 /** In the request log, a line with `stderr` says that requests are missing, which might have matched. */
 export function lineFilter(bounds: {
@@ -40,8 +50,14 @@ export function lineFilter(bounds: {
 }): (line: LogLine) => boolean {
   const text = Buffer.from(bounds.text);
   const untilUs = bounds.untilUs || Infinity;
-  const hasText = (data: Uint8Array): boolean =>
-    text.length === 0 || Buffer.from(data.buffer, data.byteOffset, data.length).includes(text);
+  const hasText = (data: Uint8Array): boolean => {
+    if (text.length === 0) return true;
+    const bytes = Buffer.from(data.buffer, data.byteOffset, data.length);
+    if (bytes.includes(text)) return true;
+    return (
+      bytes.includes(ESCAPE) && bytes.toString().replace(CONTROL_SEQUENCE, '').includes(bounds.text)
+    );
+  };
   const isWanted = bounds.requests && recordFilter(bounds.requests);
   return ({ timeUs, stderr, data }) =>
     timeUs >= bounds.sinceUs &&
