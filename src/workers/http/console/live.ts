@@ -64,7 +64,8 @@ function sourcesOf(request: ConsoleRequest, query: Query, wake: () => void): Fra
     if (query.view === 'nodes') return nodesView(context, query);
     if (query.view === 'volumes') return volumesView(context, query);
     if (query.view === 'requests') return requestsView(context, query);
-    return serviceView(context, { ...query, isLimited });
+    const trusted = clusterOverLane(request.trusted).control;
+    return serviceView(context, { ...query, isLimited, trusted });
   });
   return [status, view.join(viewer, signal)];
 }

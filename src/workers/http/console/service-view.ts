@@ -1,6 +1,5 @@
 /** The view of one service. */
-import type { Cluster } from '../../../shared/client/cluster.ts';
-import { differencesOf } from '../../../shared/client/deploy/plan/differences.ts';
+import type { Cluster, Control } from '../../../shared/client/cluster.ts';
 import { diagnoseTask, taskDiagnoser } from '../../../shared/client/diagnosis/diagnose-task.ts';
 import { serviceRows, type TaskRow } from '../../../shared/client/lists.ts';
 import {
@@ -12,12 +11,11 @@ import {
 } from '../../../shared/console/views.ts';
 import { routedPorts } from '../../../shared/model/routes/routed-ports.ts';
 import { timestampOf } from '../../../shared/model/time.ts';
-import { containerOf, withContainer, withTask } from '../../../shared/spec/edit.ts';
 import type { Service, Task } from '../../../shared/wire/gen/objects.ts';
-import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import type { Resources } from '../../../shared/wire/gen/types.ts';
 import type { GetUsageResponse } from '../../../shared/wire/gen/usage.ts';
 import { Application } from './application.ts';
+import { lastChange } from './last-change.ts';
 import { currentRow, notesOf, Problems, USAGE_MS } from './list-views.ts';
 import { problemRows } from './problem-rows.ts';
 import { clipped, cores, eventRow, isOut, serviceRow, taskRow, timeOf } from './rows.ts';
@@ -49,6 +47,8 @@ type Query = {
   readonly range: keyof typeof SPAN_MS;
   /** Whether the token is limited to a stack. */
   readonly isLimited: boolean;
+  /** Only for `lastChange`. */
+  readonly trusted: Pick<Control, 'GetService'>;
 };
 
 type Events = { readonly rows: readonly EventRow[]; readonly warnings: readonly string[] };
@@ -87,27 +87,6 @@ async function seriesOf(
     cpu: points.map((point) => (point === undefined ? null : cores(point.cpus))),
     memory: points.map((point) => point?.memoryBytes ?? null),
   };
-}
-
-const targetsOf = ({ task }: ServiceSpec): string => task.networks.map((n) => n.target).join();
-
-/** Registry logins are left out for every role, as the values of variables are. */
-async function differencesIn({ control }: Cluster, { previousSpec, spec }: Service) {
-  if (previousSpec === undefined) return null;
-  const hasMoved = targetsOf(previousSpec) !== targetsOf(spec);
-  const { networks } = hasMoved ? await control.ListNetworks({}) : { networks: [] };
-  const names = new Map(networks.map((each) => [each.id, each.spec.annotations.name]));
-  const shown = (each: ServiceSpec): ServiceSpec =>
-    withTask(
-      containerOf(each).pullOptions ? withContainer(each, { pullOptions: undefined }) : each,
-      {
-        networks: each.task.networks.map((n) => ({
-          ...n,
-          target: names.get(n.target) ?? n.target,
-        })),
-      },
-    );
-  return differencesOf(shown(previousSpec), shown(spec)).slice(0, PAGE_ROWS);
 }
 
 /** A stack's token gets the scheduler's own words, because the fuller diagnosis describes nodes. */
@@ -165,7 +144,7 @@ export function serviceView(context: ViewContext, query: Query): ViewSource<Serv
       const [[row], page, differences] = await Promise.all([
         serviceRows(cluster, [service]),
         cluster.pages.ListTaskPage({ serviceId: id, offset: query.offset }),
-        differencesIn(cluster, service),
+        lastChange(service, cluster.control, query.trusted),
         problems.follow(cluster),
       ]);
       if (row === undefined) return () => MISSING;
