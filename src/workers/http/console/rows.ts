@@ -57,6 +57,12 @@ export const amountsOf = (used: CpuAndMemory | undefined): Amounts =>
     ? { cpu: null, memory: null }
     : { cpu: cores(used.cpus), memory: used.memoryBytes };
 
+/** No running task has 0 bytes, so a cgroup that counts none says nothing about its memory. */
+const usageOfRunning = (used: CpuAndMemory | undefined): Amounts => ({
+  ...amountsOf(used),
+  memory: used?.memoryBytes || null,
+});
+
 /** All built images have one registry address and tag, which say nothing. `releases` are newest first. */
 export function imageText(image: string, releases: readonly Release[]): string {
   const stored = parseStoredImage(image);
@@ -133,7 +139,7 @@ export function serviceRow(
     image: imageText(containerOf(spec).image, releases),
     updatedAt: timeOf(meta.updatedAt),
     ports: servedPortTexts(service, mesh).map((text) => clipped(text)),
-    used: amountsOf(used),
+    used: status?.runningTasks === 0 ? amountsOf(used) : usageOfRunning(used),
   };
 }
 
@@ -155,7 +161,7 @@ export function taskRow(
     since: timeOf(timestamp),
     reason: clipped(errorText(row)),
     exitCode: state < TaskState.COMPLETE ? null : (runtimeStatus?.value.exitCode ?? null),
-    used: amountsOf(used),
+    used: usageOfRunning(used),
   };
 }
 
