@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actionCommand, deployCommand, logsCommand } from './commands.ts';
 
-test('[UI4] names, searches and variables are quoted', () => {
+test('[UI4] names and searches are quoted, and variables have no values', () => {
   assert.equal(
     actionCommand({ verb: 'scale', service: 'web', replicas: 0 }),
     'skein service scale web=0',
@@ -22,7 +22,7 @@ test('[UI4] names, searches and variables are quoted', () => {
       variables: { A: '$B', C: '' },
       prune: true,
     }),
-    "A='$B' C='' skein stack deploy --compose-file 'a b.yaml' --prune shop",
+    "A=${A?} C=${C?} skein stack deploy --compose-file 'a b.yaml' --prune shop",
   );
 });
 

@@ -69,9 +69,8 @@ export const requestsCommand = ({ until, ...query }: RequestsQuery, tail: number
   );
 
 export function deployCommand(input: Omit<DeployInput, 'files'>): string {
-  const variables = Object.entries(input.variables).map(
-    ([name, value]) => `${name}=${shellQuote(value)}`,
-  );
+  // The values may be secret. With this form, the shell refuses to run the command without them.
+  const variables = Object.keys(input.variables).map((name) => `${name}=\${${name}?}`);
   const command = skein(
     'stack',
     'deploy',
