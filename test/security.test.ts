@@ -161,6 +161,8 @@ const PATH_NEEDS: Readonly<Record<string, 'nothing' | `${Access}${'' | ', no sta
   'POST /console/plan': 'admin, no stack',
   'POST /console/rollback': 'deployer',
   'POST /console/apply': 'deployer',
+  'POST /console/follow': 'deployer',
+  'POST /console/cancel': 'deployer',
   'POST /api/{service}/{method}': 'viewer',
   'GET /metrics': 'viewer',
   'GET /cluster/metrics': 'viewer',

@@ -5,7 +5,7 @@ import { render, type VNode } from 'preact';
 import { useErrorBoundary } from 'preact/hooks';
 import type { Session } from '../shared/console/protocol.ts';
 import { useClusterStatus } from './api/live.ts';
-import { refusalOf } from './api/session.ts';
+import { screenRefusal } from './api/session.ts';
 import { type Route, routeOf } from './lib/address.ts';
 import { messageOf } from './lib/format.ts';
 import { DeployScreen } from './screens/deploy.tsx';
@@ -55,7 +55,7 @@ function Screen({ route, parameters }: { route: Route; parameters: URLSearchPara
   if (route.screen === 'unknown') {
     return <Message icon="unknown" title="Page not found" text="The console has no such page." />;
   }
-  const refusal = refusalOf(route.screen === 'requests' ? 'logs' : route.screen);
+  const refusal = screenRefusal(route);
   if (refusal !== undefined) return <Message icon="lock" title="Not allowed" text={refusal} />;
   const Guarded = GUARDED[route.screen];
   return <Guarded parameters={parameters} />;

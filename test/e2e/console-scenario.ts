@@ -12,6 +12,7 @@ import { socketsDirectory } from '../support/container-sockets.ts';
 import { Daemon } from '../support/daemon.ts';
 import { DockerEngine, whyNoEngine } from '../support/dockerd.ts';
 import { LabNetwork } from '../support/lab-network.ts';
+import { RUNS_LONG } from '../support/long.ts';
 import { run, tryRun } from '../support/run.ts';
 import { Undo } from '../support/undo.ts';
 import { until } from '../support/until.ts';
@@ -181,22 +182,63 @@ async function typesInTerminals({ admin, newPage, skein }: Scene): Promise<void>
   await guest.page.context().close();
 }
 
+async function behavesAsTerminal({ admin, skein }: Scene): Promise<void> {
+  await admin.openService('shop_web');
+  const terminal = await admin.terminal('shop_web.1');
+  await type(
+    terminal,
+    'echo "größe $((6 * 7))" > /data/typed; test -f /.dockerenv && echo in$((1))',
+  );
+  await terminal.getByText('in1').first().waitFor();
+  assert.equal(await skein('exec', 'shop_web', '--', 'cat', '/data/typed'), 'größe 42');
+  const columns = async (): Promise<number> => {
+    await type(terminal, 'stty size > /data/size');
+    return Number((await skein('exec', 'shop_web', '--', 'cat', '/data/size')).split(' ')[1]);
+  };
+  const wide = await until('the size is known', WAIT_MS, columns);
+  await terminal.setViewportSize({ width: 600, height: 400 });
+  await until('the terminal is narrower', WAIT_MS, async () => (await columns()) < wide);
+  await type(terminal, 'sleep 888');
+  await until('sleep runs', WAIT_MS, async () =>
+    (await skein('exec', 'shop_web', '--', 'ps')).includes('sleep 888'),
+  );
+  await terminal.keyboard.press('Control+c');
+  await type(terminal, 'exit 7');
+  await terminal.getByText('The shell exited with code 7.').waitFor();
+  await terminal.close();
+}
+
+async function cancelsStuckDeploy({ newPage, skein }: Scene): Promise<void> {
+  const user = await newPage();
+  await user.page.goto(await skein('console', '--print'));
+  const nowhere =
+    '{ image: busybox, deploy: { placement: { constraints: [node.hostname==none] } } }';
+  const region = await user.plan('stuck', `services: { web: ${nowhere} }`);
+  await region.getByText('no node can run stuck_web now').waitFor();
+  await region.getByRole('button', { name: 'Deploy', exact: true }).click();
+  await region.getByRole('listitem', { name: 'stuck_web' }).waitFor();
+  await user.page.reload();
+  await user.cancelDeploy();
+  assert.deepEqual(user.errors, []);
+  await user.page.context().close();
+  // It would wait for the deploy's lock.
+  await skein('stack', 'rm', 'stuck');
+}
+
 async function viewerCannotAct({ newPage, skein }: Scene): Promise<void> {
   const viewer = await newPage();
   const token = await skein('token', 'create', 'viewer', '--role=viewer', '-q');
   await viewer.logIn(ORIGIN, token);
   await viewer.openService('shop_web');
-  for (const action of ['Scale', 'Restart', 'Roll back']) {
-    assert.ok(
-      !(await viewer.refusal(action)).buttons.some((name) => name.includes(action)),
-      action,
-    );
+  for (const name of ['Scale', 'Restart', 'Roll back', 'Logs', 'Terminal', 'Deploy']) {
+    const controls = viewer.page.locator('a, button').filter({ hasText: name });
+    assert.equal(await controls.count(), 0, name);
   }
   assert.deepEqual(viewer.errors, []);
   const statuses = await viewer.page.evaluate(
     (bearer) =>
       Promise.all(
-        ['action', 'plan', 'apply', 'ticket', 'logs'].map(async (name) => {
+        ['action', 'plan', 'apply', 'cancel', 'ticket', 'logs'].map(async (name) => {
           const init = {
             method: 'POST',
             headers: { authorization: `Bearer ${bearer}` },
@@ -207,7 +249,7 @@ async function viewerCannotAct({ newPage, skein }: Scene): Promise<void> {
       ),
     token,
   );
-  assert.deepEqual(statuses, [403, 403, 403, 403, 403]);
+  assert.deepEqual(statuses, [403, 403, 403, 403, 403, 403]);
   await viewer.page.context().close();
 }
 
@@ -247,6 +289,12 @@ export async function consoleScenario(t: TestContext, binary: string): Promise<v
     ['a stack shows its releases, the plan of a rollback and its requests', showsReleases],
     ['a volume shows its node, its service and a failed copy', listsVolumes],
     ['a terminal runs commands, and ends with its tab or its token', typesInTerminals],
+    ...(RUNS_LONG
+      ? ([
+          ["a container's terminal has its size, Ctrl-C and an exit code", behavesAsTerminal],
+        ] as const)
+      : []),
+    ['a stuck deploy is announced, found after a reload, and cancelled', cancelsStuckDeploy],
     ["a viewer's token can do none of the actions", viewerCannotAct],
     ["the killed leader's successor appears without a reload", followsTheLeader],
   ] as const) {

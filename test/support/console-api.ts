@@ -55,6 +55,10 @@ export class ConsoleApi {
     return frames;
   }
 
+  async follow(request: Streams['follow']['request']): Promise<AsyncIterable<DeployFrame>> {
+    return framesOf(await this.post('follow', request), AbortSignal.timeout(90_000));
+  }
+
   async live<Query extends ViewQuery>(query: Query): Promise<Live<ViewOf<Query>>> {
     return new Live(await this.post('live', query));
   }

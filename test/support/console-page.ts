@@ -31,6 +31,11 @@ export class ConsolePage {
     return this.page.getByRole('region', { name: 'Problems' });
   }
 
+  /** Of the deploy screen: the plan, and later the result. */
+  get result(): Locator {
+    return this.page.getByRole('region', { name: 'Plan and result' });
+  }
+
   get logLines(): Locator {
     return this.page.getByRole('log', { name: 'Log lines' });
   }
@@ -85,14 +90,11 @@ export class ConsolePage {
     await dialog.waitFor({ state: 'detached' });
   }
 
-  /** Why an action is not allowed, and the names of the buttons that its dialog offers. */
-  async refusal(name: string): Promise<{ text: string; buttons: string[] }> {
-    const dialog = await this.ask(name);
-    const text = await dialog.getByRole('status').first().innerText();
-    const buttons = await dialog.locator('footer').getByRole('button').allInnerTexts();
-    await this.page.keyboard.press('Escape');
-    await dialog.waitFor({ state: 'detached' });
-    return { text, buttons };
+  /** Cancels the deploy that the page shows, and resolves when that has ended. */
+  async cancelDeploy(): Promise<void> {
+    const dialog = await this.ask('Cancel the deploy');
+    await dialog.getByRole('button', { name: 'Cancel the deploy' }).click();
+    await this.page.getByText('Cancelled', { exact: true }).waitFor();
   }
 
   /** Pastes a Compose file, and returns the region that shows the plan and later the result. */
@@ -101,7 +103,7 @@ export class ConsolePage {
     await this.page.getByLabel('Stack name').fill(stack);
     await this.page.getByLabel('Content of compose.yaml').fill(compose);
     await this.page.getByRole('button', { name: 'Show plan' }).click();
-    return this.page.getByRole('region', { name: 'Plan and result' });
+    return this.result;
   }
 
   /** Resolves with the outcome, such as `Deployed` or `Rolled back`, and the whole report. */

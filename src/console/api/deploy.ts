@@ -2,8 +2,8 @@
 import type {
   DeployedService,
   DeployFrame,
-  DeployOutcome,
   DeployPlan,
+  DeployResult,
 } from '../../shared/console/protocol.ts';
 import { deployCommand } from '../lib/commands.ts';
 import { type Draft, inputOf } from '../lib/deploy-input.ts';
@@ -12,17 +12,23 @@ import { ApiError, call, hasCode, login, stream } from './client.ts';
 import { Store } from './store.ts';
 
 export type Run = {
+  /** Undefined until the manager has started it. */
+  readonly started?: Extract<DeployFrame, { type: 'started' }>;
+  /** Undefined for one that this page has not started. */
+  readonly command?: string;
   readonly isStored: boolean;
   readonly services: readonly DeployedService[];
   readonly warnings: readonly string[];
-  readonly result?: { readonly outcome: DeployOutcome | 'unknown'; readonly message: string };
+  /** The objects that are being rolled back, once the release has failed. */
+  readonly undoing?: readonly string[];
+  readonly result?: DeployResult | { readonly outcome: 'unknown'; readonly message: string };
 };
 
 export type Step =
   | { readonly name: 'edit'; readonly error?: string }
   | { readonly name: 'planning' }
   | { readonly name: 'plan'; readonly plan: DeployPlan; readonly command: string }
-  | { readonly name: 'run'; readonly run: Run; readonly command: string };
+  | { readonly name: 'run'; readonly run: Run };
 
 const BLANK: { draft: Draft; step: Step } = {
   draft: {
@@ -65,6 +71,8 @@ export async function makePlan(): Promise<void> {
 }
 
 function after(run: Run, frame: DeployFrame): Run {
+  if (frame.type === 'started') return { ...run, started: frame };
+  if (frame.type === 'undoing') return { ...run, undoing: frame.names };
   if (frame.type === 'applied') return { ...run, isStored: true };
   if (frame.type === 'result') return { ...run, result: frame };
   if (frame.type === 'warnings') return { ...run, warnings: [...run.warnings, ...frame.texts] };
@@ -73,27 +81,68 @@ function after(run: Run, frame: DeployFrame): Run {
   return { ...run, services: [...byName.values()] };
 }
 
-export const applyPlan = (id: string, command: string): Promise<void> =>
-  runPlan(id, (run) => {
-    if (login.state.session !== undefined) deploy.update({ step: { name: 'run', run, command } });
-  });
+const NEW_RUN: Run = { isStored: false, services: [], warnings: [] };
 
-/** Applies the plan of a deploy or a rollback. A failure becomes the run's result. */
-export async function runPlan(id: string, show: (run: Run) => void): Promise<void> {
-  let run: Run = { isStored: false, services: [], warnings: [] };
-  show(run);
+type Show = (run: Run) => void;
+
+/** Shows a run after each frame. A failure becomes its result. */
+async function watch(
+  frames: AsyncIterable<DeployFrame>,
+  first: Run,
+  show: Show,
+  signal?: AbortSignal,
+): Promise<void> {
+  let run = first;
   try {
-    for await (const frame of stream<DeployFrame>('apply', { plan: id })) {
+    for await (const frame of frames) {
       run = after(run, frame);
       show(run);
       if (run.result !== undefined) return;
     }
     throw new Error('The manager closed the connection.');
   } catch (error) {
+    if (signal?.aborted === true) return;
     const isRefused =
-      !run.isStored && error instanceof ApiError && !hasCode(error, 'DISCONNECTED', 'UNAVAILABLE');
-    const outcome = isRefused ? 'failed' : 'unknown';
-    run = { ...run, result: { outcome, message: messageOf(error) } };
-    show(run);
+      run.started === undefined &&
+      error instanceof ApiError &&
+      !hasCode(error, 'DISCONNECTED', 'UNAVAILABLE');
+    show({
+      ...run,
+      result: { outcome: isRefused ? 'failed' : 'unknown', message: messageOf(error) },
+    });
   }
+}
+
+/** Applies the plan of a deploy or a rollback. */
+export function runPlan(id: string, command: string, show: Show): Promise<void> {
+  const run = { ...NEW_RUN, command };
+  show(run);
+  return watch(stream('apply', { plan: id }), run, show);
+}
+
+/** Shows the deploy or rollback that the manager is running, if any: of a stack, or else of this token. */
+export const findRun = (
+  stack: string | undefined,
+  show: Show,
+  signal?: AbortSignal,
+): Promise<void> =>
+  watch(
+    stream('follow', stack === undefined ? {} : { stack }, signal),
+    NEW_RUN,
+    (run) => run.started !== undefined && show(run),
+    signal,
+  );
+
+const showOnForm: Show = (run) => {
+  if (login.state.session !== undefined) deploy.update({ step: { name: 'run', run } });
+};
+
+export const applyPlan = (id: string, command: string): Promise<void> =>
+  runPlan(id, command, showOnForm);
+
+/** After a reload or a lost connection. */
+export function findOwnDeploy(): void {
+  const { step } = deploy.state;
+  if (step.name === 'edit' || (step.name === 'run' && step.run.result?.outcome === 'unknown'))
+    void findRun(undefined, showOnForm);
 }

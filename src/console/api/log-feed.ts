@@ -1,5 +1,5 @@
 /** Reads the lines of one log query: live, or in pages around a time. */
-import type { LiveFrame, LogsQuery } from '../../shared/console/protocol.ts';
+import type { LiveFrame, LogsPage, LogsQuery } from '../../shared/console/protocol.ts';
 import type { LogRow } from '../../shared/console/views.ts';
 import { messageOf } from '../lib/format.ts';
 import { LogWindow } from '../lib/log-window.ts';
@@ -81,7 +81,7 @@ export class LogFeed extends Store<State> {
     this.update({ notes: [...new Set([...this.state.notes, ...texts])].slice(-NOTES_MAX) });
   }
 
-  async #read(range: LogsQuery & { readonly head?: number }): Promise<readonly LogRow[]> {
+  async #read(range: LogsPage): Promise<readonly LogRow[]> {
     const { lines, notes } = await call('logs', { ...this.#query, ...range }, this.#closing.signal);
     if (notes.length > 0) this.#note(...notes);
     return lines;
@@ -90,7 +90,8 @@ export class LogFeed extends Store<State> {
   async #around(at: number): Promise<void> {
     try {
       const [before, after] = await Promise.all([
-        this.#read({ until: at, tail: CONTEXT_LINES }),
+        // Both bounds are inclusive, and times have microseconds.
+        this.#read({ until: at - 0.001, tail: CONTEXT_LINES }),
         this.#read({ since: at, head: PAGE_LINES }),
       ]);
       this.window.append(after, after.length >= PAGE_LINES);
@@ -104,15 +105,15 @@ export class LogFeed extends Store<State> {
   /** Loads the page before or after the shown lines. */
   async page(direction: 'earlier' | 'later'): Promise<void> {
     const { window } = this;
-    const edge = window.shown.at(direction === 'earlier' ? 0 : -1)?.row.time;
+    const edge = window.shown.at(direction === 'earlier' ? 0 : -1)?.row.id;
     if (edge === undefined || this.state.paging) return;
     window.following = false;
     this.update({ paging: true });
     try {
       const lines = await this.#read(
         direction === 'earlier'
-          ? { until: edge, tail: PAGE_LINES }
-          : { since: edge, head: PAGE_LINES },
+          ? { before: edge, tail: PAGE_LINES }
+          : { after: edge, head: PAGE_LINES },
       );
       // The reader has returned to the newest lines meanwhile.
       if (window.following) return;

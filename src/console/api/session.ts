@@ -1,5 +1,6 @@
 /** Logging in and out, and what the session may do. */
 import { CODE_PARAMETER, type Session } from '../../shared/console/protocol.ts';
+import type { Route } from '../lib/address.ts';
 import { messageOf } from '../lib/format.ts';
 import { call, endSession, hasCode, login, storedToken, storeToken } from './client.ts';
 
@@ -60,12 +61,15 @@ const NEEDS: Readonly<Record<keyof Session['can'], string>> = {
   exec: 'A terminal needs the role admin, or a token with --allow exec.',
   operate: 'Changing a service needs the role operator.',
   deploy: 'Deploying needs the role admin, without a limit to one stack.',
-  restore: 'Rolling back a stack needs the role deployer or admin.',
+  restore: 'Rolling back a stack needs the role deployer, or admin without a limit to one stack.',
   nodes: 'Nodes are visible only to tokens that are not limited to a stack.',
   volumes: 'Volumes are visible only to tokens that are not limited to a stack.',
   drain: 'Changing a node needs the role operator, without a limit to one stack.',
   failover: 'A failover needs the role admin, without a limit to one stack.',
 };
+
+export const may = (permission: keyof Session['can']): boolean =>
+  login.state.session?.can[permission] === true;
 
 /** Why the session may not do this. Undefined if it may. */
 export function refusalOf(permission: keyof Session['can']): string | undefined {
@@ -74,4 +78,17 @@ export function refusalOf(permission: keyof Session['can']): string | undefined 
   if (session.can[permission]) return undefined;
   const limit = session.stack === '' ? '' : ` and is limited to the stack ${session.stack}`;
   return `${NEEDS[permission]} Your token has the role ${session.role}${limit}.`;
+}
+
+/** Why the session may not open this screen. Undefined if it may. */
+export function screenRefusal({ screen }: Route): string | undefined {
+  if (screen === 'logs' || screen === 'requests') return refusalOf('logs');
+  const isGuarded = screen === 'deploy' || screen === 'nodes' || screen === 'volumes';
+  return isGuarded ? refusalOf(screen) : undefined;
+}
+
+/** For an object that was not found: it may exist in another stack. Empty for a token without a stack. */
+export function limitText(): string {
+  const { stack = '' } = login.state.session ?? {};
+  return stack === '' ? '' : `Your token sees only the stack ${stack}.`;
 }

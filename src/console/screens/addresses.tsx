@@ -1,7 +1,6 @@
 /** The addresses of routes, with their certificates. */
 import type { VNode } from 'preact';
 import type { AddressRow, ServiceRow } from '../../shared/console/views.ts';
-import { refusalOf } from '../api/session.ts';
 import { requestsAddress, serviceAddress } from '../lib/address.ts';
 import { capitalize, day } from '../lib/format.ts';
 import { visible } from '../lib/text.ts';
@@ -72,15 +71,13 @@ function Row({ address, service }: Props & { readonly service: string }): VNode 
         )}
       </td>
       <td class="c-actions">
-        {refusalOf('logs') === undefined && (
-          <Link
-            class="button"
-            to={requestsAddress({ host: address.host })}
-            label={`Requests to ${address.host}`}
-          >
-            Requests
-          </Link>
-        )}
+        <Link
+          class="button"
+          to={requestsAddress({ host: address.host })}
+          label={`Requests to ${address.host}`}
+        >
+          Requests
+        </Link>
       </td>
     </tr>
   );

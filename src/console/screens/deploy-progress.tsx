@@ -1,162 +1,72 @@
-/** The plan of a deploy, its progress and its result. */
+/** The progress and the result of a deploy or a rollback. */
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import type { DeployedService, DeployPlan, PlannedChange } from '../../shared/console/protocol.ts';
-import { applyPlan, type Run } from '../api/deploy.ts';
-import { serviceAddress } from '../lib/address.ts';
+import type { DeployedService } from '../../shared/console/protocol.ts';
+import { call } from '../api/client.ts';
+import type { Run } from '../api/deploy.ts';
+import { serviceAddress, stackAddress } from '../lib/address.ts';
 import { capitalize, count, plural } from '../lib/format.ts';
 import { plainText, visible } from '../lib/text.ts';
+import { change } from '../ui/action.tsx';
 import { Command } from '../ui/command.tsx';
 import { Confirm } from '../ui/dialog.tsx';
-import { Differences } from '../ui/parts.tsx';
 import { Link } from '../ui/router.tsx';
-import { Notice, Status } from '../ui/states.tsx';
+import { Notice, Status, type Tone } from '../ui/states.tsx';
+import { Messages } from './deploy-plan.tsx';
 
-const ACTIONS = {
-  created: '+ Create',
-  updated: '~ Update',
-  removed: '− Remove',
-  kept: 'Keep',
-  unchanged: 'Unchanged',
-};
+type Outcome = NonNullable<DeployedService['outcome']> | 'unknown';
+type Words = readonly [tone: Tone, text: string];
 
-export const Changes = ({ changes }: { readonly changes: readonly PlannedChange[] }): VNode => (
-  <ul class="rows">
-    {changes.map(({ action, kind, name, details }) => (
-      <li key={`${action} ${kind} ${name}`}>
-        <div class="line">
-          <span class={`tag action ${action}`}>{ACTIONS[action]}</span>
-          <span class="muted">{kind}</span> <span class="name">{visible(name)}</span>
-        </div>
-        {details.length > 0 && <Differences lines={details} />}
-      </li>
-    ))}
-  </ul>
-);
-
-export const Messages = (props: {
-  tone: 'bad' | 'warn';
-  title: string;
-  lines: readonly string[];
-}) =>
-  props.lines.length > 0 && (
-    <Notice tone={props.tone}>
-      <strong>{props.title}</strong>
-      {props.lines.map((line, at) => (
-        <p key={at} class="reason mono">
-          {visible(line)}
-        </p>
-      ))}
-    </Notice>
-  );
-
-/** A plan's dangers, and then its other warnings. */
-export function PlanWarnings({
-  warnings,
-  dangers = [],
-}: Pick<DeployPlan, 'warnings' | 'dangers'>): VNode {
-  const others = warnings.filter((text) => !dangers.includes(text));
-  return (
-    <>
-      <Messages tone="bad" title={plural(dangers.length, 'dangerous change')} lines={dangers} />
-      <Messages tone="warn" title={plural(others.length, 'warning')} lines={others} />
-    </>
-  );
-}
-
-export function Plan({ plan, command }: { plan: DeployPlan; command: string }): VNode {
-  const [isAsking, setAsking] = useState(false);
-  const { id, errors, warnings, dangers = [], changes } = plan;
-  const having = (action: string): PlannedChange[] => changes.filter((c) => c.action === action);
-  const [removed, unchanged] = [having('removed'), having('unchanged')];
-  const listed = changes.filter(({ action }) => action !== 'unchanged');
-  const start = (): void => void (id !== null && applyPlan(id, command));
-  return (
-    <>
-      <Messages tone="bad" title="Cannot deploy these files" lines={errors} />
-      <PlanWarnings warnings={warnings} dangers={dangers} />
-      {id !== null && (
-        <div class="card">
-          <header>
-            <h2>Plan</h2>
-            <span class="muted">
-              {having('created').length} to create, {having('updated').length} to update,{' '}
-              {removed.length} to remove
-            </span>
-          </header>
-          {listed.length === 0 && <p class="blank">The stack already matches these files.</p>}
-          <Changes changes={listed} />
-          {unchanged.length > 0 && (
-            <details>
-              <summary>{count(unchanged.length)} unchanged</summary>
-              <Changes changes={unchanged} />
-            </details>
-          )}
-          <footer>
-            <Command text={command} />
-            <button
-              class="primary"
-              onClick={removed.length + dangers.length > 0 ? () => setAsking(true) : start}
-            >
-              Deploy
-            </button>
-          </footer>
-        </div>
-      )}
-      {isAsking && (
-        <Confirm
-          title={
-            removed.length > 0
-              ? `Deploy and remove ${plural(removed.length, 'object')}`
-              : `Deploy ${plural(dangers.length, 'dangerous change')}`
-          }
-          verb={removed.length > 0 ? 'Deploy and remove' : 'Deploy anyway'}
-          destructive
-          command={command}
-          run={start}
-          onClose={() => setAsking(false)}
-        >
-          <PlanWarnings warnings={[]} dangers={dangers} />
-          {removed.length > 0 && (
-            <div class="card">
-              <Changes changes={removed} />
-            </div>
-          )}
-        </Confirm>
-      )}
-    </>
-  );
-}
-
-const OUTCOMES = {
+const OUTCOMES: Readonly<Record<Outcome, Words>> = {
   deployed: ['ok', 'Deployed'],
   'rolled-back': ['bad', 'Rolled back'],
   paused: ['bad', 'Update paused'],
   timeout: ['warn', 'Timed out'],
   failed: ['bad', 'Failed'],
+  cancelled: ['warn', 'Cancelled'],
+  unchanged: ['idle', 'Unchanged'],
+  'not-applied': ['idle', 'Not applied'],
+  unverified: ['warn', 'Stored, not verified'],
+  removed: ['idle', 'Removed'],
+  superseded: ['warn', 'Changed by another command'],
   unknown: ['unknown', 'Result unknown'],
-} as const;
+};
 
-function Service({ service, result }: { service: DeployedService; result: Run['result'] }): VNode {
+const restoresOf = ({ started }: Run): number => started?.restores ?? 0;
+
+function statusOf({ name, outcome, reason }: DeployedService, run: Run): Words {
+  const { result, undoing } = run;
+  if (result === undefined && undoing?.includes(name) === true) return ['busy', 'Rolling back'];
+  if (result === undefined && outcome === null) return ['busy', 'In progress'];
+  // The release may still be undone.
+  if (outcome === null || (outcome === 'deployed' && result?.outcome === 'unknown'))
+    return OUTCOMES.unknown;
+  if (restoresOf(run) > 0 && outcome === 'deployed') return ['ok', 'Restored'];
+  if (restoresOf(run) > 0 && outcome === 'rolled-back') return ['bad', 'Not restored'];
+  // Without a failure of its own, it only went back with the others.
+  return outcome === 'rolled-back' && reason === '' ? ['idle', 'Rolled back'] : OUTCOMES[outcome];
+}
+
+function Service({ service, run }: { service: DeployedService; run: Run }): VNode {
   const { name, outcome, ready, wanted, reason, command, output } = service;
-  const isBusy = outcome === null && result === undefined;
-  // A release may be rolled back before each of its services has an outcome.
-  const ending = result?.outcome === 'rolled-back' ? 'rolled-back' : 'unknown';
-  const [tone, text] = isBusy ? (['busy', 'In progress'] as const) : OUTCOMES[outcome ?? ending];
+  const [tone, text] = statusOf(service, run);
+  const isStarting = outcome === null && run.result === undefined && run.undoing === undefined;
   return (
-    <li>
+    <li aria-label={name}>
       <div class="line">
         <Link class="name" to={serviceAddress(name)}>
           {visible(name)}
         </Link>
-        {(isBusy || outcome === 'deployed') && (
+        {(isStarting || tone === 'ok') && (
           <span class="muted">
             {count(ready)} of {count(wanted)} ready
           </span>
         )}
         <Status tone={tone}>{text}</Status>
       </div>
-      {isBusy && <progress aria-label={`Ready tasks of ${name}`} max={wanted || 1} value={ready} />}
+      {isStarting && (
+        <progress aria-label={`Ready tasks of ${name}`} max={wanted || 1} value={ready} />
+      )}
       {reason !== '' && <p class="reason">{capitalize(visible(reason))}</p>}
       {output !== null && (
         <div class="field">
@@ -170,45 +80,114 @@ function Service({ service, result }: { service: DeployedService; result: Run['r
           )}
         </div>
       )}
-      {command !== '' && <Command text={command} />}
+      {command !== '' && tone !== 'busy' && <Command text={command} />}
     </li>
   );
 }
 
-export function Progress({ run, command }: { run: Run; command: string }): VNode {
-  const { result, services, isStored, warnings } = run;
+function Running({ run }: { readonly run: Run }): VNode {
+  const [isAsking, setAsking] = useState(false);
+  const { started, isStored, services, undoing } = run;
+  const noun = restoresOf(run) > 0 ? 'rollback' : 'deploy';
+  const doing =
+    isStored || services.length > 0 ? 'Waiting for the services…' : 'Storing the changes…';
   return (
     <>
-      {result === undefined ? (
-        <Notice tone="busy">
-          <strong>
-            {isStored || services.length > 0 ? 'Waiting for the services…' : 'Storing the changes…'}
-          </strong>
-          <p>The deploy continues if you leave this page.</p>
-        </Notice>
-      ) : (
-        <Notice key="result" tone={OUTCOMES[result.outcome][0]}>
-          <strong class="outcome">{OUTCOMES[result.outcome][1]}</strong>
-          <p class="reason">{capitalize(visible(result.message))}</p>
-          {result.outcome === 'unknown' && (
-            <p>
-              The deploy may still be running. <Link to="/">Check the services</Link>.
-            </p>
-          )}
-        </Notice>
+      <Notice tone="busy">
+        <strong>
+          {undoing === undefined ? doing : 'The release has failed. Rolling it back…'}
+        </strong>
+        <p>
+          The {noun}
+          {started && ` of ${visible(started.stack)}`} continues if you leave this page.
+        </p>
+        {started && (
+          <div class="line next">
+            <button aria-haspopup="dialog" onClick={() => setAsking(true)}>
+              Cancel the {noun}
+            </button>
+          </div>
+        )}
+      </Notice>
+      {started && isAsking && (
+        <Confirm
+          title={`Cancel the ${noun} of ${started.stack}`}
+          verb={`Cancel the ${noun}`}
+          dismissal="Keep waiting"
+          destructive
+          run={() => change(call('cancel', { id: started.id }))}
+          onClose={() => setAsking(false)}
+        >
+          <p>This stops the {noun} and unlocks the stack, as Ctrl-C does on the command line.</p>
+          <p>
+            It undoes nothing. If services are already being replaced, the cluster finishes or
+            undoes the release by itself, unless you deploy or roll back first.
+          </p>
+        </Confirm>
       )}
+    </>
+  );
+}
+
+function headingOf(outcome: Outcome, restores: number): Words {
+  if (restores === 0 || outcome === 'cancelled' || outcome === 'unknown') return OUTCOMES[outcome];
+  return outcome === 'deployed'
+    ? ['ok', `Rolled back to release ${restores}`]
+    : ['bad', `The rollback to release ${restores} has failed`];
+}
+
+function Result({ run, result }: { run: Run; result: NonNullable<Run['result']> }): VNode {
+  const [tone, heading] = headingOf(result.outcome, restoresOf(run));
+  const left = 'left' in result ? result.left : undefined;
+  const stack = run.started?.stack ?? '';
+  return (
+    <Notice tone={tone}>
+      <strong class="outcome">{heading}</strong>
+      {left && (
+        <p>
+          {left.release === null
+            ? `The services of ${visible(stack)} match none of its releases.`
+            : `The stack ${visible(stack)} is on release ${left.release}.`}
+        </p>
+      )}
+      <p class="reason">{capitalize(visible(result.message))}</p>
+      {result.outcome === 'unknown' && <p>It may still be running. Reload the page to find it.</p>}
+      {stack !== '' && (left !== undefined || result.outcome === 'unknown') && (
+        <div class="line next">
+          {left?.rollback ? (
+            <Link class="button" to={stackAddress(stack, { rollback: String(left.rollback) })}>
+              Roll back to release {left.rollback}
+            </Link>
+          ) : (
+            <Link to={stackAddress(stack)}>Show the stack</Link>
+          )}
+        </div>
+      )}
+    </Notice>
+  );
+}
+
+export function Progress({ run }: { readonly run: Run }): VNode {
+  const { result, services, warnings, command } = run;
+  return (
+    <>
+      {result === undefined ? <Running run={run} /> : <Result run={run} result={result} />}
       <Messages tone="warn" title={plural(warnings.length, 'warning')} lines={warnings} />
-      <div class="card">
-        <ul class="rows progress">
-          {services.map((service) => (
-            <Service key={service.name} service={service} result={result} />
-          ))}
-        </ul>
-        <footer>
-          <span class="label">This deploy</span>
-          <Command text={command} />
-        </footer>
-      </div>
+      {(services.length > 0 || command !== undefined) && (
+        <div class="card">
+          <ul class="rows progress">
+            {services.map((service) => (
+              <Service key={service.name} service={service} run={run} />
+            ))}
+          </ul>
+          {command !== undefined && (
+            <footer>
+              <span class="label">On the command line</span>
+              <Command text={command} />
+            </footer>
+          )}
+        </div>
+      )}
     </>
   );
 }

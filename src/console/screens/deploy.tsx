@@ -1,7 +1,7 @@
 /** Deploys a stack: files, then the plan, then the progress and the result. */
 import type { VNode } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
-import { deploy, edit, isRunning, makePlan, type Step } from '../api/deploy.ts';
+import { deploy, edit, findOwnDeploy, isRunning, makePlan, type Step } from '../api/deploy.ts';
 import { useClusterStatus } from '../api/live.ts';
 import { useStore } from '../api/store.ts';
 import { capitalize } from '../lib/format.ts';
@@ -9,10 +9,11 @@ import { visible } from '../lib/text.ts';
 import { setParameters, useTitle } from '../ui/router.tsx';
 import { Empty, Loading, Notice } from '../ui/states.tsx';
 import { Files } from './deploy-files.tsx';
-import { Plan, Progress } from './deploy-progress.tsx';
+import { Plan } from './deploy-plan.tsx';
+import { Progress } from './deploy-progress.tsx';
 
 function Outcome({ step }: { readonly step: Step }): VNode {
-  if (step.name === 'run') return <Progress {...step} />;
+  if (step.name === 'run') return <Progress run={step.run} />;
   if (step.name === 'plan') return <Plan {...step} />;
   if (step.name === 'planning') return <Loading what="the plan" />;
   if (step.error !== undefined)
@@ -69,7 +70,9 @@ function Form(): VNode {
               checked={draft.prune}
               onChange={() => edit({ prune: !draft.prune })}
             />
-            Remove what is no longer in the files
+            <span>
+              Remove what is no longer in the files (<code>--prune</code>)
+            </span>
           </label>
           <div class="actions">
             <button class={step.name === 'plan' && step.plan.id !== null ? '' : 'primary'}>
@@ -88,6 +91,7 @@ export function DeployScreen({ parameters }: { readonly parameters: URLSearchPar
   const { step } = useStore(deploy);
   const outcome = useRef<HTMLElement>(null);
   const stack = parameters.get('stack');
+  useEffect(findOwnDeploy, []);
   useEffect(() => {
     const { state } = deploy;
     if (stack !== null && stack !== state.draft.stack && !isRunning(state.step)) edit({ stack });

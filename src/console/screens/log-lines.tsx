@@ -5,7 +5,7 @@ import type { LogRow } from '../../shared/console/views.ts';
 import type { LogFeed } from '../api/log-feed.ts';
 import { count, day, plural, preciseClock, shortId } from '../lib/format.ts';
 import type { Entry } from '../lib/log-window.ts';
-import { type Span, spansOf, visible, withMatches } from '../lib/text.ts';
+import { plainText, type Span, spansOf, visible, withMatches } from '../lib/text.ts';
 import { Icon } from '../ui/icon.tsx';
 import { navigate, withParameters } from '../ui/router.tsx';
 
@@ -30,13 +30,21 @@ type LineProps = { readonly row: LogRow; readonly needle: string; readonly isTar
 
 function Line({ row, needle, isTarget }: LineProps): VNode {
   const [isOpen, setOpen] = useState(false);
-  const hidden = isOpen ? 0 : Math.max(0, row.text.length - FOLDED_CHARACTERS);
+  const hidesMatch =
+    needle !== '' && !plainText(row.text.slice(0, FOLDED_CHARACTERS)).includes(needle);
+  const hidden = isOpen || hidesMatch ? 0 : Math.max(0, row.text.length - FOLDED_CHARACTERS);
   const spans = withMatches(spansOf(row.text.slice(0, row.text.length - hidden)), needle);
   const showContext = (): void =>
     navigate(withParameters({ q: '', at: new Date(Math.floor(row.time)).toISOString() }));
   return (
     <div class={`log-line${isTarget ? ' target' : ''}`} data-id={row.id}>
-      <time title={`${day(row.time)}. Click to show the lines around it.`} onClick={showContext}>
+      <time
+        role="link"
+        tabIndex={-1}
+        title={`${day(row.time)}. Show the lines around it.`}
+        onClick={showContext}
+        onKeyDown={({ key }) => key === 'Enter' && showContext()}
+      >
         {preciseClock(row.time)}
       </time>{' '}
       <span
@@ -106,6 +114,16 @@ function anchorOf(pane: HTMLElement): Anchor | undefined {
   return element && { element, top: element.getBoundingClientRect().top };
 }
 
+/** The time of a line to which a key moves the focus: Tab enters at the first visible one, and the arrows move on. */
+function timeAfter({ key, shiftKey, target }: KeyboardEvent, pane: HTMLElement) {
+  if (target === pane)
+    return key === 'Tab' && !shiftKey ? anchorOf(pane)?.element.querySelector('time') : undefined;
+  if (!(target instanceof HTMLTimeElement) || (key !== 'ArrowDown' && key !== 'ArrowUp'))
+    return undefined;
+  const times = [...pane.querySelectorAll('time')];
+  return times[times.indexOf(target) + (key === 'ArrowDown' ? 1 : -1)];
+}
+
 function useScrolling(feed: LogFeed, hasTime: boolean) {
   const pane = useRef<HTMLDivElement>(null);
   const lastTop = useRef(0);
@@ -138,7 +156,15 @@ function useScrolling(feed: LogFeed, hasTime: boolean) {
   const onWheel = ({ deltaY }: WheelEvent): void => {
     if (deltaY < 0 && lastTop.current > 0) feed.setFollowing(false);
   };
-  return { ref: pane, onScroll, onWheel };
+  // The times share one stop of the Tab key, or it would take a thousand presses to pass them.
+  const onKeyDown = (event: KeyboardEvent): void => {
+    const time = pane.current && timeAfter(event, pane.current);
+    if (!time) return;
+    event.preventDefault();
+    feed.setFollowing(false);
+    time.focus();
+  };
+  return { ref: pane, onScroll, onWheel, onKeyDown };
 }
 
 type Props = {

@@ -5,7 +5,7 @@ import { LOG_TAIL_MAX, type LogsQuery } from '../../shared/console/protocol.ts';
 import { call } from '../api/client.ts';
 import { connection } from '../api/live.ts';
 import { LogFeed, PAGE_LINES } from '../api/log-feed.ts';
-import { refusalOf } from '../api/session.ts';
+import { may } from '../api/session.ts';
 import { useStore } from '../api/store.ts';
 import { serviceAddress } from '../lib/address.ts';
 import { logsCommand } from '../lib/commands.ts';
@@ -70,7 +70,7 @@ function Toolbar({ choice }: { readonly choice: Choice }): VNode {
     <header class="heading toolbar">
       <h1>Logs</h1>
       <ServiceChoice service={service} stack={stack} />
-      {refusalOf('nodes') === undefined && <NodeChoice node={node} />}
+      {may('nodes') && <NodeChoice node={node} />}
       {task !== '' && <Chip text={`Task ${shortId(task)}`} onRemove={() => go({ task: '' })} />}
       {at !== undefined && <Chip text={dateTime(at)} onRemove={() => go({ at: '' })} />}
       <Filter

@@ -3,7 +3,7 @@ import type { VNode } from 'preact';
 import { useRef, useState } from 'preact/hooks';
 import type { NodeRow } from '../../shared/console/views.ts';
 import { connection, useView } from '../api/live.ts';
-import { refusalOf } from '../api/session.ts';
+import { may } from '../api/session.ts';
 import { useStore } from '../api/store.ts';
 import { bytes, capitalize, count, cpus, plural, UNKNOWN } from '../lib/format.ts';
 import { visible } from '../lib/text.ts';
@@ -98,11 +98,10 @@ function Availability({ node }: { readonly node: NodeRow }): VNode {
 function NodeAction({ node }: { readonly node: NodeRow }): VNode {
   const [open, setOpen] = useState<'drain' | 'activate'>();
   const verb = node.availability.toLowerCase() === 'active' ? 'drain' : 'activate';
-  const refusal = refusalOf('drain');
   const label = `${capitalize(verb)} ${node.name}`;
   return (
     <>
-      <ActionButton label={label} refusal={refusal} onClick={() => setOpen(verb)}>
+      <ActionButton label={label} onClick={() => setOpen(verb)}>
         {capitalize(verb)}
       </ActionButton>
       {open !== undefined && (
@@ -111,7 +110,6 @@ function NodeAction({ node }: { readonly node: NodeRow }): VNode {
           id={node.id}
           verb={capitalize(open)}
           destructive={open === 'drain'}
-          refusal={refusal}
           onClose={() => setOpen(undefined)}
         >
           {open === 'drain' ? (
@@ -157,9 +155,7 @@ function Node({ node }: { readonly node: NodeRow }): VNode {
       </td>
       <Meter node={node} figure="cpu" />
       <Meter node={node} figure="memory" />
-      <td class="c-actions">
-        <NodeAction node={node} />
-      </td>
+      <td class="c-actions">{may('drain') && <NodeAction node={node} />}</td>
     </tr>
   );
 }

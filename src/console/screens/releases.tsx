@@ -4,7 +4,7 @@ import { useEffect, useState } from 'preact/hooks';
 import type { Calls } from '../../shared/console/protocol.ts';
 import type { ReleaseRow } from '../../shared/console/views.ts';
 import { call } from '../api/client.ts';
-import { refusalOf } from '../api/session.ts';
+import { may, refusalOf } from '../api/session.ts';
 import { rollbackCommand } from '../lib/commands.ts';
 import { capitalize, messageOf, UNKNOWN } from '../lib/format.ts';
 import { visible } from '../lib/text.ts';
@@ -14,7 +14,7 @@ import { Clipped, Table } from '../ui/parts.tsx';
 import { setParameters } from '../ui/router.tsx';
 import { Status, type Tone } from '../ui/states.tsx';
 import { Ago } from '../ui/time.tsx';
-import { Changes, PlanWarnings } from './deploy-progress.tsx';
+import { Changes, PlanWarnings } from './deploy-plan.tsx';
 
 const TONES: Readonly<Record<string, Tone>> = {
   succeeded: 'ok',
@@ -53,7 +53,6 @@ const RollbackButton = ({ number, children }: RollbackButtonProps): VNode => (
   <ActionButton
     icon="undo"
     label={`Roll back to release ${number}`}
-    refusal={refusalOf('restore')}
     onClick={() => setParameters({ rollback: String(number) })}
   >
     {children}
@@ -61,7 +60,7 @@ const RollbackButton = ({ number, children }: RollbackButtonProps): VNode => (
 );
 
 const canRollBackTo = ({ isRestorable, isCurrent }: ReleaseRow): boolean =>
-  isRestorable && !isCurrent;
+  isRestorable && !isCurrent && may('restore');
 
 const Change = ({ restores, message, changed }: ReleaseRow): VNode => (
   <>

@@ -5,7 +5,7 @@ import type { RequestsQuery } from '../../shared/console/protocol.ts';
 import { PAGE_ROWS, type RequestRow } from '../../shared/console/views.ts';
 import { serverNow } from '../api/client.ts';
 import { useView } from '../api/live.ts';
-import { refusalOf } from '../api/session.ts';
+import { may } from '../api/session.ts';
 import { serviceAddress } from '../lib/address.ts';
 import { requestsCommand } from '../lib/commands.ts';
 import { bytes, dateTime, duration, UNKNOWN } from '../lib/format.ts';
@@ -132,7 +132,7 @@ export function RequestsScreen({ parameters }: { readonly parameters: URLSearchP
       <header class="heading toolbar">
         <h1>Requests</h1>
         <ServiceChoice service={service} stack={stack} />
-        {refusalOf('nodes') === undefined && <NodeChoice node={node} />}
+        {may('nodes') && <NodeChoice node={node} />}
         {at && <Chip text={`Until ${dateTime(at)}`} onRemove={() => go({ at: '' })} />}
         <div class="actions">
           <button onClick={() => (at ? go({ at: '' }) : showUntil(serverNow()))}>

@@ -2,7 +2,7 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import type { ServiceDetail } from '../../shared/console/views.ts';
-import { refusalOf } from '../api/session.ts';
+import { may } from '../api/session.ts';
 import { plural } from '../lib/format.ts';
 import { ActionButton, ActionDialog } from '../ui/action.tsx';
 import { Differences } from '../ui/parts.tsx';
@@ -140,8 +140,9 @@ const JOB_ACTIONS = [
 /** The open dialog is in the address, so that a problem can link to it. */
 const setOpen = (ask: string): void => setParameters({ ask });
 
-export function ServiceActions({ service }: { readonly service: ServiceDetail }): VNode {
+export function ServiceActions({ service }: { readonly service: ServiceDetail }): VNode | null {
   const open = useAddress().searchParams.get('ask');
+  if (!may('operate')) return null;
   // An open dialog stays while its action takes effect.
   const ofJob = JOB_ACTIONS.filter(
     ({ label }) => isJob(service) && [open, service.isStopped ? 'Start' : 'Stop'].includes(label),
@@ -149,7 +150,7 @@ export function ServiceActions({ service }: { readonly service: ServiceDetail })
   return (
     <>
       {[...ACTIONS, ...ofJob].map(({ label, icon, Dialog, obstacle }) => {
-        const refusal = refusalOf('operate') ?? obstacle(service);
+        const refusal = obstacle(service);
         return (
           <div key={label} class="contents">
             <ActionButton icon={icon} refusal={refusal} onClick={() => setOpen(label)}>

@@ -2,6 +2,7 @@
 import type { VNode } from 'preact';
 import type { EventRow, ServiceDetail, ServiceView } from '../../shared/console/views.ts';
 import { useView } from '../api/live.ts';
+import { limitText } from '../api/session.ts';
 import { logsAddress, stackAddress } from '../lib/address.ts';
 import { capitalize, count, dateTime } from '../lib/format.ts';
 import { visible } from '../lib/text.ts';
@@ -199,7 +200,9 @@ export function ServiceScreen({ name, parameters }: ScreenProps): VNode {
       {(view) =>
         view.service === null ? (
           <Empty icon="unknown" title={`Service ${visible(name)} not found`}>
-            <p>It may have been removed. The logs of a removed service are kept.</p>
+            <p>
+              It may have been removed. {limitText() || 'The logs of a removed service are kept.'}
+            </p>
             <div class="line">
               <Link class="button" to="/">
                 Show the services

@@ -8,7 +8,6 @@ import type {
   ServicesView,
 } from '../../shared/console/views.ts';
 import { useView } from '../api/live.ts';
-import { refusalOf } from '../api/session.ts';
 import { logsAddress, serviceAddress, stackAddress } from '../lib/address.ts';
 import { bytes, count, cpus, plural } from '../lib/format.ts';
 import { visible } from '../lib/text.ts';
@@ -133,7 +132,7 @@ const Stack = ({ stack, rows, release, preview }: StackProps): VNode => (
           )}
           {preview && <PreviewAge preview={preview} />}
           {release && <ReleaseSummary release={release} />}
-          {stack !== '' && refusalOf('logs') === undefined && (
+          {stack !== '' && (
             <Link class="aside" to={logsAddress({ stack })} label={`Logs of stack ${stack}`}>
               Logs
             </Link>
@@ -152,11 +151,9 @@ function NoServices({ view }: { readonly view: ServicesView }): VNode {
     return (
       <Empty icon="stack" title="No services yet">
         <p>Deploy a Compose file, and its services appear here.</p>
-        {refusalOf('deploy') === undefined && (
-          <Link class="button primary" to="/deploy">
-            Deploy a stack
-          </Link>
-        )}
+        <Link class="button primary" to="/deploy">
+          Deploy a stack
+        </Link>
         <Command text="skein stack deploy -c compose.yaml NAME" />
       </Empty>
     );

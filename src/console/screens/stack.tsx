@@ -1,9 +1,11 @@
 /** One stack: its problems, addresses, services and releases. */
 import type { VNode } from 'preact';
-import { useState } from 'preact/hooks';
+import { useEffect, useState } from 'preact/hooks';
 import type { ServicesView } from '../../shared/console/views.ts';
-import { type Run, runPlan } from '../api/deploy.ts';
+import { login } from '../api/client.ts';
+import { findRun, type Run, runPlan } from '../api/deploy.ts';
 import { useView } from '../api/live.ts';
+import { limitText, may } from '../api/session.ts';
 import { logsAddress, requestsAddress } from '../lib/address.ts';
 import { visible } from '../lib/text.ts';
 import { Loaded, Notes, offsetOf, Pager } from '../ui/parts.tsx';
@@ -34,20 +36,44 @@ const Content = ({ view }: { readonly view: ServicesView }): VNode => (
   </>
 );
 
+/** A token with another stack cannot read this one's releases. */
+const isMissing = (name: string, { serviceCount, releases }: ServicesView): boolean =>
+  serviceCount === 0 &&
+  (releases === null
+    ? !['', name].includes(login.state.session?.stack ?? '')
+    : releases.length === 0);
+
 type Props = { readonly name: string; readonly parameters: URLSearchParams };
 
 export function StackScreen({ name, parameters }: Props): VNode {
   useTitle(name);
   const live = useView({ view: 'stack', name, offset: offsetOf(parameters) });
-  const [progress, setProgress] = useState<{ run: Run; command: string }>();
+  const [progress, setProgress] = useState<Run>();
+  /** One that was running when the page was opened. A rollback waits for it. */
+  const [found, setFound] = useState<Run>();
+  useEffect(() => {
+    const left = new AbortController();
+    if (may('restore')) void findRun(name, setFound, left.signal);
+    return () => left.abort();
+  }, []);
   const current = live.view?.releases?.find(({ isCurrent }) => isCurrent);
   const [preview] = live.view?.previews ?? [];
   const asked = parameters.get('rollback');
   const start = (plan: string, command: string): void => {
-    void runPlan(plan, (run) => setProgress({ run, command }));
+    void runPlan(plan, command, setProgress);
     // After the dialog has returned the focus to its button.
     setTimeout(() => scrollTo(0, 0));
   };
+  if (live.view !== undefined && found === undefined && isMissing(name, live.view)) {
+    return (
+      <Empty icon="unknown" title={`Stack ${visible(name)} not found`}>
+        <p>{limitText() || 'It has no services and no releases.'}</p>
+        <Link class="button" to="/">
+          Show the services
+        </Link>
+      </Empty>
+    );
+  }
   return (
     <>
       <header class="heading">
@@ -66,7 +92,8 @@ export function StackScreen({ name, parameters }: Props): VNode {
           </Link>
         </div>
       </header>
-      {progress && <Progress {...progress} />}
+      {found && !(progress && found.result) && <Progress run={found} />}
+      {progress && <Progress run={progress} />}
       <Loaded live={live} what="the stack">
         {(view) => <Content view={view} />}
       </Loaded>

@@ -1,15 +1,11 @@
 /** A service's tasks, and the links to their logs and terminals. */
 import type { VNode } from 'preact';
-import { useState } from 'preact/hooks';
 import { TERMINAL_PAGE } from '../../shared/console/protocol.ts';
 import type { TaskRow } from '../../shared/console/views.ts';
-import { refusalOf } from '../api/session.ts';
+import { may } from '../api/session.ts';
 import { addressOf, logsAddress, nodeAddress } from '../lib/address.ts';
-import { execCommand } from '../lib/commands.ts';
 import { bytes, capitalize, cpus, shortId } from '../lib/format.ts';
 import { visible } from '../lib/text.ts';
-import { ActionButton } from '../ui/action.tsx';
-import { Confirm } from '../ui/dialog.tsx';
 import { Icon } from '../ui/icon.tsx';
 import { Clipped, Table } from '../ui/parts.tsx';
 import { Link } from '../ui/router.tsx';
@@ -42,37 +38,19 @@ function reasonOf({ doubt, state, reason, exitCode }: TaskRow): string {
   return reason === '' && exitCode !== null ? `exit code ${exitCode}` : reason;
 }
 
-function TerminalLink({ task }: { readonly task: TaskRow }): VNode {
-  const [isOpen, setOpen] = useState(false);
-  const refusal = refusalOf('exec');
-  const label = `Terminal in ${task.name}`;
-  if (refusal === undefined) {
-    // With an opener, the new tab gets a copy of this tab's session.
-    const href = addressOf(TERMINAL_PAGE, { task: task.id });
-    return (
-      <a class="button" href={href} target="_blank" rel="opener" aria-label={label}>
-        <Icon name="terminal" />
-        Terminal
-      </a>
-    );
-  }
-  return (
-    <>
-      <ActionButton label={label} refusal={refusal} onClick={() => setOpen(true)}>
-        Terminal
-      </ActionButton>
-      {isOpen && (
-        <Confirm
-          title={label}
-          verb="Open"
-          refusal={refusal}
-          command={execCommand(shortId(task.id))}
-          onClose={() => setOpen(false)}
-        />
-      )}
-    </>
-  );
-}
+/** With an opener, the new tab gets a copy of this tab's session. */
+const TerminalLink = ({ task }: { readonly task: TaskRow }): VNode => (
+  <a
+    class="button"
+    href={addressOf(TERMINAL_PAGE, { task: task.id })}
+    target="_blank"
+    rel="opener"
+    aria-label={`Terminal in ${task.name}`}
+  >
+    <Icon name="terminal" />
+    Terminal
+  </a>
+);
 
 type Props = { readonly service: string; readonly isHistory: boolean };
 
@@ -97,9 +75,8 @@ function Task({ task, service, isHistory }: Props & { readonly task: TaskRow }):
       </td>
       <td class="c-node">
         {task.node === '' && <span class="muted">Not placed</span>}
-        {task.node !== '' && refusalOf('nodes') !== undefined && <Clipped text={task.node} />}
-        {task.node !== '' && refusalOf('nodes') === undefined && (
-          <Link class="clipped" to={nodeAddress(task.node)}>
+        {task.node !== '' && (
+          <Link class="clipped" to={nodeAddress(task.node)} isName>
             {visible(task.node)}
           </Link>
         )}
@@ -120,7 +97,7 @@ function Task({ task, service, isHistory }: Props & { readonly task: TaskRow }):
             Logs
           </Link>
         )}
-        {task.state === 'running' && !isHistory && <TerminalLink task={task} />}
+        {task.state === 'running' && !isHistory && may('exec') && <TerminalLink task={task} />}
       </td>
     </tr>
   );

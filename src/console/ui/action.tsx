@@ -45,11 +45,11 @@ type ButtonProps = {
   readonly icon?: IconName;
   readonly children: string;
   readonly label?: string;
-  readonly refusal: string | undefined;
+  readonly refusal?: string | undefined;
   readonly onClick: () => void;
 };
 
-/** A refused action keeps its button, which opens the dialog with the reason and the command. */
+/** An action that does not apply to this object keeps its button, which opens the dialog with the reason. */
 export const ActionButton = ({ icon, children, label, refusal, onClick }: ButtonProps): VNode => (
   <button
     class={refusal === undefined ? undefined : 'refused'}
@@ -70,7 +70,7 @@ type DialogProps = {
   readonly id: string;
   readonly verb: string;
   readonly destructive: boolean;
-  readonly refusal: string | undefined;
+  readonly refusal?: string | undefined;
   readonly children: ComponentChildren;
   readonly onClose: () => void;
 };

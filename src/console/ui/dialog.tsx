@@ -11,6 +11,8 @@ type ConfirmProps = {
   readonly children?: ComponentChildren;
   /** The label of the button that confirms. */
   readonly verb: string;
+  /** The label of the other button, where "Cancel" would be ambiguous. */
+  readonly dismissal?: string;
   readonly command?: string;
   readonly destructive?: boolean;
   /** Why the user may not do this. The dialog then only explains the action. */
@@ -63,7 +65,7 @@ export function Confirm(props: ConfirmProps): VNode {
         {error !== undefined && <Notice tone="bad">{visible(error)}</Notice>}
         <footer>
           <button type="button" class="cancel" onClick={() => dialog.current?.close()}>
-            {running || props.refusal !== undefined ? 'Close' : 'Cancel'}
+            {running || props.refusal !== undefined ? 'Close' : (props.dismissal ?? 'Cancel')}
           </button>
           {props.refusal === undefined && (
             <button class={props.destructive === true ? 'danger' : 'primary'} aria-busy={running}>

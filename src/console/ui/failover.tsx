@@ -3,7 +3,7 @@ import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import type { FailoverPlan } from '../../shared/console/protocol.ts';
 import { call } from '../api/client.ts';
-import { refusalOf } from '../api/session.ts';
+import { may } from '../api/session.ts';
 import { failoverCommand } from '../lib/commands.ts';
 import { capitalize, messageOf } from '../lib/format.ts';
 import { visible } from '../lib/text.ts';
@@ -19,9 +19,8 @@ type Props = {
 
 function Dialog({ volume, title, onClose }: Props & { readonly onClose: () => void }): VNode {
   const [plan, setPlan] = useState<FailoverPlan>();
-  const [refusal, setRefusal] = useState(refusalOf('failover'));
+  const [refusal, setRefusal] = useState<string>();
   useEffect(() => {
-    if (refusal !== undefined) return;
     call('failover-plan', { volume }).then(setPlan, (error: unknown) =>
       setRefusal(capitalize(visible(messageOf(error)))),
     );
@@ -50,15 +49,15 @@ function Dialog({ volume, title, onClose }: Props & { readonly onClose: () => vo
   );
 }
 
-export function Failover({ children, ...props }: Props & { readonly children: string }): VNode {
+export function Failover({
+  children,
+  ...props
+}: Props & { readonly children: string }): VNode | null {
   const [isOpen, setOpen] = useState(false);
+  if (!may('failover')) return null;
   return (
     <>
-      <ActionButton
-        label={`Fail over ${visible(props.title)}`}
-        refusal={refusalOf('failover')}
-        onClick={() => setOpen(true)}
-      >
+      <ActionButton label={`Fail over ${visible(props.title)}`} onClick={() => setOpen(true)}>
         {children}
       </ActionButton>
       {isOpen && <Dialog {...props} onClose={() => setOpen(false)} />}

@@ -2,7 +2,7 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import type { ProblemEntryRow, ProblemRow } from '../../shared/console/views.ts';
-import { refusalOf } from '../api/session.ts';
+import { may } from '../api/session.ts';
 import { nodeAddress, serviceAddress, stackAddress, volumeAddress } from '../lib/address.ts';
 import { capitalize, count, plural } from '../lib/format.ts';
 import { entryRemedies } from '../lib/remedies.ts';
@@ -25,7 +25,7 @@ const addressOf = ({ kind, name }: ProblemRow): string => {
 
 /** The command is shown only if the console has no button for the problem. */
 function Remedies({ problem }: { readonly problem: ProblemEntryRow }): VNode | null {
-  const remedies = entryRemedies(problem, (permission) => refusalOf(permission) === undefined);
+  const remedies = entryRemedies(problem, may);
   if (remedies.length === 0)
     return problem.command === '' ? null : <Command text={problem.command} />;
   return (
@@ -40,7 +40,7 @@ function Remedies({ problem }: { readonly problem: ProblemEntryRow }): VNode | n
 }
 
 const Subject = ({ problem }: { readonly problem: ProblemRow }): VNode => (
-  <Link class="name" to={addressOf(problem)}>
+  <Link class="name" to={addressOf(problem)} isName>
     {visible(problem.title ?? problem.name) || 'Cluster'}
   </Link>
 );

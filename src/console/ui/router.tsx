@@ -1,7 +1,8 @@
 /** The address bar is the only store of what a screen shows, so every view can be shared. */
 import type { ComponentChildren, VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import { addressOf, type Parameters } from '../lib/address.ts';
+import { screenRefusal } from '../api/session.ts';
+import { addressOf, type Parameters, routeOf } from '../lib/address.ts';
 
 const listeners = new Set<() => void>();
 const current = (): string => location.pathname + location.search;
@@ -46,9 +47,14 @@ type LinkProps = {
   readonly label?: string;
   readonly title?: string;
   readonly current?: boolean;
+  /** Its text is a name, which stays without the link. */
+  readonly isName?: boolean;
 };
 
-export function Link(props: LinkProps): VNode {
+/** A link to a screen that the session may not open is left out. */
+export function Link(props: LinkProps): VNode | null {
+  if (screenRefusal(routeOf(new URL(props.to, location.href).pathname)) !== undefined)
+    return props.isName === true ? <span class={props.class}>{props.children}</span> : null;
   const onClick = (event: MouseEvent): void => {
     if (event.metaKey || event.ctrlKey || event.shiftKey || event.altKey) return;
     event.preventDefault();

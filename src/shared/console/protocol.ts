@@ -93,6 +93,13 @@ export type LogsQuery = {
   readonly tail?: number;
 };
 
+/** `before` and `after` are IDs of lines. Unlike a time, they tell apart the lines that were written at once. */
+export type LogsPage = LogsQuery & {
+  readonly head?: number;
+  readonly before?: string;
+  readonly after?: string;
+};
+
 export const LOG_TAIL_MAX = 5000;
 
 /** As the flags of `skein logs --requests`. Without `until`, the view follows new requests. */
@@ -190,12 +197,42 @@ export type DeployPlan = {
   readonly changes: readonly PlannedChange[];
 };
 
-export type DeployOutcome = 'deployed' | 'rolled-back' | 'paused' | 'timeout' | 'failed';
+export type DeployOutcome =
+  | 'deployed'
+  | 'rolled-back'
+  | 'paused'
+  | 'timeout'
+  | 'failed'
+  | 'cancelled';
+
+export type ServiceOutcome =
+  | DeployOutcome
+  /** The deploy had no change for it. */
+  | 'unchanged'
+  /** The deploy ended before it reached the service. */
+  | 'not-applied'
+  /** It has the new spec, but the deploy did not see it converge. */
+  | 'unverified'
+  | 'removed'
+  /** Another command has changed it since. */
+  | 'superseded';
+
+export type DeployResult = {
+  readonly outcome: DeployOutcome;
+  readonly message: string;
+  /** What a deploy that has changed something and not succeeded has left. */
+  readonly left?: {
+    /** The release that the services match, if any. */
+    readonly release: number | null;
+    /** The release to offer for a rollback, if any. */
+    readonly rollback: number | null;
+  };
+};
 
 export type DeployedService = {
   readonly name: string;
   /** Null while it is in progress. */
-  readonly outcome: DeployOutcome | null;
+  readonly outcome: ServiceOutcome | null;
   readonly ready: number;
   readonly wanted: number;
   /** What it is waiting for, why it failed, or a warning. */
@@ -212,14 +249,23 @@ export type DeployedService = {
 /** Closing the stream does not stop the deploy. A stream that ends without `result` has an unknown result. */
 export type DeployFrame =
   | CommonFrame
+  /** The first frame of a deploy. `restores` is the release of a rollback, or 0. */
+  | {
+      readonly type: 'started';
+      readonly id: string;
+      readonly stack: string;
+      readonly restores: number;
+    }
   /** The managers have stored the changes. */
   | { readonly type: 'applied'; readonly changes: readonly PlannedChange[] }
   /** Replaces the earlier frame with the same name. */
   | { readonly type: 'service'; readonly service: DeployedService }
   /** Adds to the earlier warnings. */
   | { readonly type: 'warnings'; readonly texts: readonly string[] }
+  /** The release has failed, and these objects are being rolled back. */
+  | { readonly type: 'undoing'; readonly names: readonly string[] }
   /** The last frame. The outcome is `deployed` only if that of every service is. */
-  | { readonly type: 'result'; readonly outcome: DeployOutcome; readonly message: string };
+  | ({ readonly type: 'result' } & DeployResult);
 
 type Nothing = Readonly<Record<string, never>>;
 
@@ -240,7 +286,7 @@ export type Calls = {
   failover: { request: FailoverPlan['request']; response: Nothing };
   /** One page of past lines, oldest first. With `head`, it has the first so many instead of the `tail`. */
   logs: {
-    request: LogsQuery & { readonly head?: number };
+    request: LogsPage;
     response: { readonly lines: readonly LogRow[]; readonly notes: readonly string[] };
   };
   plan: { request: DeployInput; response: DeployPlan };
@@ -249,6 +295,8 @@ export type Calls = {
     request: { readonly stack: string; readonly release?: number };
     response: DeployPlan & { readonly release?: number };
   };
+  /** Stops a deploy or rollback, as Ctrl-C does. Its stream has the result. */
+  cancel: { request: { readonly id: string }; response: Nothing };
   /** A ticket is valid once, for 30 s. Without `command`, it runs bash if the task has it, or else sh. */
   ticket: {
     request: { readonly task: string; readonly command?: readonly string[] };
@@ -259,6 +307,11 @@ export type Calls = {
 export type Streams = {
   live: { request: ViewQuery; frame: LiveFrame };
   apply: { request: { readonly plan: string }; frame: DeployFrame };
+  /**
+   * A running deploy or rollback of the stack, from its start. Without a stack, a deploy of the caller's token.
+   * If this manager runs none, the stream ends without `started`.
+   */
+  follow: { request: { readonly stack?: string }; frame: DeployFrame };
 };
 
 export const callPath = (name: keyof Calls | keyof Streams): string => `/console/${name}`;

@@ -26,7 +26,7 @@ import { dockerServer } from './docker/server.ts';
 import { isKeptAlive } from './keep-alive.ts';
 import { LaneCalls } from './lane-calls.ts';
 import { clusterOverLane } from './lane-cluster.ts';
-import { WEB_SOCKETS } from './console/routes.ts';
+import { notFoundPage, WEB_SOCKETS } from './console/routes.ts';
 
 export class HttpHost {
   readonly #lane: Sender<FromHttp | LogMessage>;
@@ -68,6 +68,7 @@ export class HttpHost {
     this.#consoleServer = new ConsoleServer({
       routes: LISTENER_ROUTES,
       sockets: WEB_SOCKETS,
+      notFoundPage,
       calls: this.#calls,
       onError,
     });

@@ -13,7 +13,7 @@ import { pathPattern } from '../docker/router.ts';
 import type { LaneCalls } from '../lane-calls.ts';
 import { clusterOverLane } from '../lane-cluster.ts';
 import { reportedFailure } from './errors.ts';
-import type { Route, SocketRoute } from './handler.ts';
+import type { PublicRoute, Route, SocketRoute } from './handler.ts';
 import { checkedUrl } from './origin.ts';
 import { inTurn } from '../docker/connections.ts';
 import { Callers } from './callers.ts';
@@ -40,6 +40,8 @@ const HEADERS = {
 export type ConsoleServerOptions = {
   readonly routes: readonly Route[];
   readonly sockets: readonly SocketRoute[];
+  /** For a browser that opens a path without a route. */
+  readonly notFoundPage: PublicRoute['handlePublic'];
   readonly calls: Pick<LaneCalls, 'withToken' | 'call'>;
   /** Errors that are defects of a handler. */
   readonly onError: (error: unknown) => void;
@@ -180,6 +182,9 @@ export class ConsoleServer {
     if (route !== undefined && 'handlePublic' in route) {
       return await route.handlePublic({ ...common, body: await publicBodyOf(incoming) });
     }
+    const wantsPage = incoming.method === 'GET' && incoming.headers.accept?.includes('text/html');
+    if (matches.length === 0 && wantsPage === true)
+      return await this.#options.notFoundPage({ ...common, body: NO_BODY });
     const calls = this.#options.calls.withToken(bearerOf(incoming));
     const cluster = clusterOverLane(calls);
     const { token } = await cluster.tokens.Identify({}, { signal });

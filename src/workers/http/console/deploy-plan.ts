@@ -9,12 +9,13 @@ import { PROBLEMS_MAX } from '../../../shared/stack/problems.ts';
 import { ApiError } from '../docker/errors.ts';
 import type { Response } from '../docker/responses.ts';
 import type { ConsoleRequest } from '../api/handler.ts';
-import { changeRow, DeployRun, type Planned } from './deploy-run.ts';
-import { eventStream } from './event-stream.ts';
+import { changeRow, type Planned } from './deploy-run.ts';
+import { startRun } from './deploy-runs.ts';
 import type { Parsed } from './requests.ts';
 import { differenceText } from './rows.ts';
 import { requireAccess, requireWholeCluster } from './session.ts';
 import { SingleUse } from './single-use.ts';
+import { unplaceableWarnings } from './unplaceable.ts';
 import { readInThread } from './upload-thread.ts';
 import { dangerTexts, deployWarnings } from '../../../shared/client/deploy/warnings/warnings.ts';
 import { warningText } from '../../../shared/client/consequences/check.ts';
@@ -41,11 +42,20 @@ export async function planUpload(request: ConsoleRequest, input: DeployInput): P
     const plan = await planDeploy(cluster, desired, { prune: input.prune });
     if (plan.refusals.length > 0) return refusal(plan.refusals.map(({ text }) => text));
     const cautions = await deployWarnings(cluster, desired).beforeApply(plan);
+    const [{ nodes }, { networks }] = await Promise.all([
+      cluster.control.ListNodes({}),
+      cluster.control.ListNetworks({}),
+    ]);
     const id = plans.add(token.id, { desired, plan, prune: input.prune });
     return {
       id,
       errors,
-      warnings: [...warnings, ...cautions.map(warningText), ...dangerTexts(plan)],
+      warnings: [
+        ...unplaceableWarnings(plan, nodes, networks),
+        ...warnings,
+        ...cautions.map(warningText),
+        ...dangerTexts(plan),
+      ],
       dangers: dangerTexts(plan),
       changes: plan.changes.map(changeRow),
     };
@@ -89,5 +99,5 @@ export function applyPlan(request: ConsoleRequest, id: string): Response {
   if (planned === undefined) {
     throw new ApiError(404, 'the plan has expired or was already applied; make a new one');
   }
-  return eventStream(request, (wake) => [new DeployRun(request, planned, wake)]);
+  return startRun(request, planned);
 }

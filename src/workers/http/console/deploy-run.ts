@@ -1,39 +1,41 @@
-/** Applies a plan and follows its rollout. It runs to its end even if the page is closed. */
+/** Applies a plan and follows its rollout. It runs to its end unless it is cancelled, and any number of pages can watch it. */
+import { randomUUID } from 'node:crypto';
 import { requireCurrent } from '../../../shared/client/deploy/apply/apply.ts';
 import type { Change, DesiredStack, Plan } from '../../../shared/client/deploy/steps.ts';
 import { ClientError } from '../../../shared/client/errors.ts';
 import {
   followRollout,
-  type RolloutEvent,
   type RolloutOptions,
   type RolloutTarget,
 } from '../../../shared/client/rollout/rollout.ts';
 import type {
   DeployedService,
-  DeployOutcome,
+  DeployFrame,
   PlannedChange,
 } from '../../../shared/console/protocol.ts';
-import { ApiError } from '../docker/errors.ts';
 import { reportedFailure } from '../api/errors.ts';
 import type { ConsoleRequest } from '../api/handler.ts';
-import { keepAlive } from '../keep-alive.ts';
+import { emptyRow, finalRow, outcomeOf, rowAfter } from './deploy-rows.ts';
 import { frame, type FrameSource } from './event-stream.ts';
 import { clipped } from './rows.ts';
 import { checkedControl } from '../../../shared/client/features.ts';
 import { deepEqual } from '../../../shared/kit/deep-equal.ts';
 import { type Warning, warningText } from '../../../shared/client/consequences/check.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
-import { withStackLock } from '../../../shared/client/deploy/apply/lock.ts';
+import { type StackLock, withStackLock } from '../../../shared/client/deploy/apply/lock.ts';
 import { planDeploy } from '../../../shared/client/deploy/plan/plan.ts';
 import { ReleaseDriver, type ReleaseView } from '../../../shared/client/deploy/driver.ts';
 import { type Failure, failuresIn, RolloutError } from '../../../shared/client/deploy/failures.ts';
 import { whyOf } from '../../../shared/kit/why.ts';
 import { resuming } from '../../../shared/client/deploy/apply/resume.ts';
 import { planRollback } from '../../../shared/client/deploy/rollback/rollback.ts';
+import { listReleases, previousRelease } from '../../../shared/client/deploy/releases.ts';
+import { ofStack } from '../../../shared/stack/labels.ts';
+import type { Release } from '../../../shared/wire/gen/releases.ts';
+import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 
 /** As `skein stack deploy` waits by default. */
 const TIMEOUT_MS = 600_000;
-const DEPLOYS_MAX = 16;
 
 export type Planned = {
   readonly desired: DesiredStack;
@@ -50,30 +52,6 @@ export const changeRow = ({ action, kind, name, details = [] }: Change): Planned
   details,
 });
 
-const outcomeOf = ({ code }: ClientError): DeployOutcome =>
-  code === 'rolled-back' || code === 'paused' || code === 'timeout' ? code : 'failed';
-
-function after(before: DeployedService, event: RolloutEvent): DeployedService {
-  if (event.type === 'progress') {
-    const { ready, wanted, problem } = event.progress;
-    return { ...before, ready, wanted, reason: clipped(problem) };
-  }
-  if (event.type === 'task-failed') {
-    const lines = event.output.lines.map((line) => clipped(line.replace(/\r?\n$/, '')));
-    return {
-      ...before,
-      output: { task: event.task.name, lines, error: event.output.error ?? null },
-    };
-  }
-  if (event.type === 'converged') {
-    const { message = '', command = '' } = event.warning ?? {};
-    return { ...before, outcome: 'deployed', reason: message, command };
-  }
-  const reason = clipped(event.error.message);
-  const command = event.diagnosis?.command ?? '';
-  return { ...before, outcome: outcomeOf(event.error), reason, command };
-}
-
 /** The rows of the services have the details. */
 function summaryOf(error: unknown): string {
   if (!(error instanceof RolloutError)) return whyOf(error);
@@ -82,136 +60,195 @@ function summaryOf(error: unknown): string {
   return clipped(failures[0]?.error.message ?? '') + more;
 }
 
-let running = 0;
+/** What a cancelled run has left behind, once it has changed something. */
+const leftText = ([newest]: readonly Release[]): string =>
+  newest?.checking === true
+    ? `the leader has taken over release ${newest.number}, and finishes or undoes it. The stack is unlocked, so you can deploy a fix now`
+    : 'the changes that were stored stay, and the rest was not applied. The stack is unlocked';
 
-export class DeployRun implements FrameSource {
-  isDone = false;
-  readonly #wake: () => void;
-  /** The frames that have not been taken. A later one replaces an earlier one with its key. */
-  readonly #pending = new Map<string, string>();
-  #hasEnded = false;
+export class DeployRun {
+  readonly id = randomUUID();
+  readonly stack: string;
+  readonly tokenId: string;
+  readonly isRollback: boolean;
+  /** Resolves after the last frame. It never rejects. */
+  readonly ended: Promise<void>;
+  readonly #cluster: Cluster;
+  readonly #planned: Planned;
+  readonly #cancelled = new AbortController();
+  /** All that a page needs, in order. A later frame replaces an earlier one with its key. */
+  readonly #frames = new Map<string, { readonly text: string; readonly number: number }>();
+  #count = 0;
+  readonly #wakes = new Set<() => void>();
+  readonly #rows = new Map<string, DeployedService>();
+  /** By service name: the specs when the lock was taken, and the digests of those that the run has stored. */
+  #before: ReadonlyMap<string, ServiceSpec> = new Map();
+  readonly #deployed = new Map<string, string | undefined>();
+  #hasChanged = false;
+  /** The release to which the driver advises a rollback. */
+  #good: Release | undefined;
 
-  constructor({ cluster, onError }: ConsoleRequest, planned: Planned, wake: () => void) {
-    if (running >= DEPLOYS_MAX) {
-      throw new ApiError(
-        429,
-        `this manager follows its limit of ${DEPLOYS_MAX} deploys; try again later`,
-      );
-    }
-    running += 1;
-    const hold = keepAlive();
-    this.#wake = wake;
-    void this.#run({ ...cluster, control: checkedControl(cluster) }, planned)
-      .catch((error: unknown) => {
+  constructor({ cluster, token, onError }: ConsoleRequest, planned: Planned) {
+    const { desired, restores = 0 } = planned;
+    this.stack = desired.owner.value;
+    this.tokenId = token.id;
+    this.isRollback = restores > 0;
+    this.#cluster = { ...cluster, control: checkedControl(cluster) };
+    this.#planned = planned;
+    this.#set('started', { type: 'started', id: this.id, stack: this.stack, restores });
+    this.ended = this.#run()
+      .catch((error: unknown) => this.#failure(error))
+      .catch((error: unknown): DeployFrame => {
         const { code, message } = reportedFailure(error, onError);
-        // Only the library's own refusals and failures are a result. After any other error it is unknown.
-        const isResult = error instanceof ClientError && error.code !== 'unavailable';
-        return frame(
-          isResult
-            ? { type: 'result', outcome: outcomeOf(error), message: summaryOf(error) }
-            : { type: 'error', code, message },
-        );
+        return { type: 'error', code, message };
       })
-      .then((last) => {
-        running -= 1;
-        hold[Symbol.dispose]();
-        this.#hasEnded = true;
-        return this.#set('result', last);
-      });
+      .then((last) => this.#set('last', last));
   }
 
-  take(): string {
-    const text = [...this.#pending.values()].join('');
-    this.#pending.clear();
-    this.isDone = this.#hasEnded;
-    return text;
+  /** Like Ctrl-C in the CLI: it releases the lock, and leaves what is stored to the leader. */
+  cancel(): void {
+    this.#cancelled.abort(new ClientError('interrupted', 'nothing was changed'));
   }
 
-  #set(key: string, text: string): void {
-    this.#pending.set(key, text);
-    this.#wake();
+  /** The frames so far, and then the new ones. */
+  watch(wake: () => void, signal: AbortSignal): FrameSource {
+    this.#wakes.add(wake);
+    signal.addEventListener('abort', () => this.#wakes.delete(wake));
+    let taken = 0;
+    const source = {
+      isDone: false,
+      take: (): string => {
+        const fresh = [...this.#frames.values()].filter(({ number }) => number > taken);
+        taken = this.#count;
+        source.isDone = this.#frames.has('last');
+        return fresh.map(({ text }) => text).join('');
+      },
+    };
+    return source;
   }
 
-  #warn(key: string, warnings: readonly Warning[]): void {
+  #set(key: string, value: DeployFrame): void {
+    this.#frames.set(key, { text: frame(value), number: (this.#count += 1) });
+    for (const wake of this.#wakes) wake();
+  }
+
+  #warn(warnings: readonly Warning[]): void {
     const texts = warnings.map(warningText);
-    if (texts.length > 0) this.#set(key, frame({ type: 'warnings', texts }));
+    const key = JSON.stringify(texts);
+    if (texts.length > 0 && !this.#frames.has(key)) this.#set(key, { type: 'warnings', texts });
   }
 
-  /** Returns the last frame. */
-  #run(cluster: Cluster, { desired, plan, prune, restores = 0 }: Planned): Promise<string> {
-    const stack = desired.owner.value;
-    const action = restores === 0 ? 'deploy' : 'rollback';
-    const onNote = (text: string): void => this.#warn('note', [{ note: text }]);
+  #show(service: DeployedService): void {
+    if (deepEqual(service, this.#rows.get(service.name))) return;
+    this.#rows.set(service.name, service);
+    this.#set(`service ${service.name}`, { type: 'service', service });
+  }
+
+  async #specs(): Promise<ReadonlyMap<string, ServiceSpec>> {
+    const { services } = await resuming(this.#cluster, () =>
+      this.#cluster.control.ListServices({}),
+    );
+    return new Map(ofStack(this.stack, services).map(({ spec }) => [spec.annotations.name, spec]));
+  }
+
+  /** Returns the last frame of a run that succeeds. */
+  #run(): Promise<DeployFrame> {
+    const options = {
+      stack: this.stack,
+      action: this.isRollback ? 'rollback' : 'deploy',
+      timeoutMs: TIMEOUT_MS,
+      signal: this.#cancelled.signal,
+      onNote: (note: string) => this.#warn([{ note }]),
+      onFirstChange: () => void (this.#hasChanged = true),
+    } as const;
+    return withStackLock(this.#cluster, options, (lock) => this.#release(lock));
+  }
+
+  async #release(lock: StackLock): Promise<DeployFrame> {
+    const [cluster, { desired, plan, prune, restores = 0 }] = [this.#cluster, this.#planned];
     const replan = async (): Promise<Plan> =>
       restores === 0
         ? planDeploy(cluster, desired, { prune })
-        : (await planRollback(cluster, stack, restores)).plan;
-    return withStackLock(
-      cluster,
-      { stack, action, timeoutMs: TIMEOUT_MS, onNote },
-      async (lock) => {
-        // The plan is older than the lock. Refusing it is no release.
-        await resuming(cluster, () => requireCurrent(cluster, plan));
-        const driver = new ReleaseDriver(
-          cluster,
-          lock,
-          { timeoutMs: TIMEOUT_MS },
-          this.#view(cluster),
-        );
-        const { applied, checkProtection } = await driver.deploy({
-          desired,
-          plan,
-          replan,
-          restores,
-        });
-        await checkProtection();
-        const { length } = applied.services;
-        const count = length === 1 ? '1 service is' : `${length} services are`;
-        return frame({ type: 'result', outcome: 'deployed', message: `${count} up to date` });
-      },
-    );
+        : (await planRollback(cluster, this.stack, restores)).plan;
+    // The plan is older than the lock. Refusing it is no release.
+    await resuming(cluster, () => requireCurrent(cluster, plan));
+    this.#before = await this.#specs();
+    const driver = new ReleaseDriver(cluster, lock, { timeoutMs: TIMEOUT_MS }, this.#view());
+    const { applied, checkProtection } = await driver.deploy({ desired, plan, replan, restores });
+    await checkProtection();
+    const { length } = applied.services;
+    const count = length === 1 ? '1 service is' : `${length} services are`;
+    return { type: 'result', outcome: 'deployed', message: `${count} up to date` };
   }
 
-  #view(cluster: Cluster): ReleaseView {
-    let warnings = 0;
+  /**
+   * Reads what the run has left, and corrects the rows by that. Returns the last frame.
+   *
+   * @throws if the result is unknown: only the library's own refusals and failures are one
+   */
+  async #failure(error: unknown): Promise<DeployFrame> {
+    if (!(error instanceof ClientError) || error.code === 'unavailable') throw error;
+    const outcome = outcomeOf(error);
+    if (!this.#hasChanged) return { type: 'result', outcome, message: summaryOf(error) };
+    const specs = await this.#specs();
+    const releases = await resuming(this.#cluster, () => listReleases(this.#cluster, this.stack));
+    const changes = new Map(
+      this.#planned.plan.changes
+        .filter(({ kind, action }) => kind === 'service' && action !== 'kept')
+        .map((change) => [change.name, change]),
+    );
+    for (const name of new Set([...this.#rows.keys(), ...changes.keys()])) {
+      const ending = {
+        change: changes.get(name),
+        before: this.#before.get(name),
+        now: specs.get(name),
+        deployed: this.#deployed.get(name),
+      };
+      this.#show(finalRow(this.#rows.get(name) ?? emptyRow(name), ending));
+    }
+    const current = releases.find((each) => each.current);
+    const isUnjudged = outcome === 'cancelled' && current?.outcome !== 'succeeded';
+    const good = isUnjudged ? previousRelease(releases) : this.#good;
+    const left = { release: current?.number ?? null, rollback: good?.number ?? null };
+    const message = outcome === 'cancelled' ? leftText(releases) : summaryOf(error);
+    return { type: 'result', outcome, message, left };
+  }
+
+  #view(): ReleaseView {
     let hasFailed = false;
-    const warn = (more: readonly Warning[]) => this.#warn(`warnings ${(warnings += 1)}`, more);
     return {
-      onApplied: ({ changes }) =>
-        this.#set('applied', frame({ type: 'applied', changes: changes.map(changeRow) })),
+      onApplied: ({ changes, services }) => {
+        this.#stored(services);
+        this.#set('applied', { type: 'applied', changes: changes.map(changeRow) });
+      },
       // The rows keep showing why the release has failed.
       follow: (services, options) =>
         hasFailed
-          ? failuresIn(followRollout(cluster, services, options), services)
-          : this.#follow(cluster, services, options),
-      warn,
+          ? failuresIn(followRollout(this.#cluster, services, options), services)
+          : this.#follow(services, options),
+      warn: (warnings) => this.#warn(warnings),
       onFailed: () => void (hasFailed = true),
-      onUndo: (plan) => warn([{ note: 'Rolling back the release' }, ...(plan.warnings ?? [])]),
+      onUndo: ({ changes, warnings = [] }) => {
+        const undone = changes.filter(({ action }) => action === 'updated' || action === 'removed');
+        this.#set('undoing', { type: 'undoing', names: undone.map(({ name }) => name) });
+        this.#warn(warnings);
+      },
+      onLeft: (good) => void (this.#good = good),
       linesOf: (error) => [summaryOf(error)],
     };
   }
 
-  #follow(
-    cluster: Cluster,
-    targets: readonly RolloutTarget[],
-    options: RolloutOptions,
-  ): Promise<readonly Failure[]> {
-    const services = new Map<string, DeployedService>();
-    return failuresIn(followRollout(cluster, targets, options), targets, (event) => {
+  #stored(services: readonly RolloutTarget[]): void {
+    for (const { name, digest } of services) this.#deployed.set(name, digest);
+  }
+
+  #follow(targets: readonly RolloutTarget[], options: RolloutOptions): Promise<readonly Failure[]> {
+    this.#stored(targets);
+    // A service of an earlier phase is judged again.
+    for (const { name } of targets) this.#show(emptyRow(name));
+    return failuresIn(followRollout(this.#cluster, targets, options), targets, (event) => {
       const { name } = event.service;
-      const empty = {
-        name,
-        outcome: null,
-        ready: 0,
-        wanted: 0,
-        reason: '',
-        command: '',
-        output: null,
-      };
-      const service = after(services.get(name) ?? empty, event);
-      if (deepEqual(service, services.get(name))) return;
-      services.set(name, service);
-      this.#set(`service ${name}`, frame({ type: 'service', service }));
+      this.#show(rowAfter(this.#rows.get(name) ?? emptyRow(name), event));
     });
   }
 }

@@ -9,6 +9,7 @@ import { json, type Response } from '../docker/responses.ts';
 import type { ConsoleRequest, PublicRequest, Upgrade } from '../api/handler.ts';
 import { act, checkAction } from './actions.ts';
 import { applyPlan, planRestore, planUpload, requireDeployer } from './deploy-plan.ts';
+import { cancelRun, followRun } from './deploy-runs.ts';
 import { planFailover } from './failover.ts';
 import { liveStream } from './live.ts';
 import { pastLines } from './logs.ts';
@@ -60,6 +61,15 @@ export const HANDLERS: Readonly<
   apply: (request) => {
     requireAccess(request.token, 'deployer', 'deploy');
     return applyPlan(request, parse('apply', request.body).plan);
+  },
+  follow: (request) => {
+    requireAccess(request.token, 'deployer', 'follow a deploy');
+    return followRun(request, parse('follow', request.body).stack);
+  },
+  cancel: (request) => {
+    requireAccess(request.token, 'deployer', 'cancel a deploy');
+    cancelRun(request, parse('cancel', request.body).id);
+    return json({});
   },
 };
 

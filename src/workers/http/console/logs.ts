@@ -5,6 +5,7 @@ import { searchLogs } from '../../../shared/client/log-search/search.ts';
 import { isGone } from '../../../shared/client/outage.ts';
 import type { Calls } from '../../../shared/console/protocol.ts';
 import type { LogRow } from '../../../shared/console/views.ts';
+import { compareLines, type LinePlace } from '../../../shared/model/monitoring/stored-lines.ts';
 import { badRequest } from '../api/errors.ts';
 import type { ConsoleRequest } from '../api/handler.ts';
 import { Alarm } from './alarm.ts';
@@ -45,24 +46,61 @@ function queryOf({ node, since, until, ...query }: Parsed<'logs'>): LogQuery {
 const explained = (error: unknown): unknown =>
   error instanceof RangeError ? badRequest(error.message) : error;
 
+type Search = (range: LogQuery) => AsyncIterable<readonly FoundLine[]>;
+
+async function firstLines(
+  batches: AsyncIterable<readonly FoundLine[]>,
+  count = Infinity,
+  after?: LinePlace,
+): Promise<LogRow[]> {
+  const rows: LogRow[] = [];
+  for await (const batch of batches) {
+    const later = after ? batch.filter((line) => compareLines(line, after) > 0) : batch;
+    rows.push(...later.slice(0, count - rows.length).map(rowOf));
+    if (rows.length === count) break;
+  }
+  return rows;
+}
+
+/** A search is bounded only by time, and any number of lines can have the time of `place`. */
+async function linesBefore(search: Search, place: LinePlace, count: number): Promise<LogRow[]> {
+  const timeMs = place.timeUs / 1000;
+  let same: FoundLine[] = [];
+  for await (const batch of search({ sinceMs: timeMs, untilMs: timeMs, tail: undefined })) {
+    const earlier = batch.filter((line) => compareLines(line, place) < 0);
+    same = [...same, ...earlier];
+    same.splice(0, same.length - count);
+    if (earlier.length < batch.length) break;
+  }
+  const tail = count - same.length;
+  const older =
+    tail > 0 ? await firstLines(search({ untilMs: (place.timeUs - 1) / 1000, tail })) : [];
+  return [...older, ...same.map(rowOf)];
+}
+
 export async function pastLines(
   request: ConsoleRequest,
-  { head, ...query }: Parsed<'logs'>,
+  { head, before, after, ...query }: Parsed<'logs'>,
 ): Promise<Calls['logs']['response']> {
-  const notes: string[] = [];
-  const options = { signal: request.signal, onNote: (text: string) => void notes.push(text) };
-  const search = { ...queryOf(query), ...(head !== undefined && { tail: undefined }) };
-  const lines: LogRow[] = [];
-  try {
-    for await (const batch of searchLogs(readingCluster(request), search, options)) {
-      lines.push(...batch.slice(0, (head ?? Infinity) - lines.length).map(rowOf));
-      if (lines.length === head) break;
+  const notes = new Set<string>();
+  const options = { signal: request.signal, onNote: (text: string) => void notes.add(text) };
+  const search: Search = async function* (range) {
+    try {
+      yield* searchLogs(readingCluster(request), { ...queryOf(query), ...range }, options);
+    } catch (error) {
+      if (!hasClientCode(error, 'not-found')) throw explained(error);
+      // Beside a line that was found, it only means that a removed service has no more.
+      if ((before ?? after) === undefined) notes.add(error.message);
     }
-  } catch (error) {
-    if (!hasClientCode(error, 'not-found')) throw explained(error);
-    notes.push(error.message);
-  }
-  return { lines, notes };
+  };
+  const range = {
+    ...(head !== undefined && { tail: undefined }),
+    ...(after && { sinceMs: after.timeUs / 1000 }),
+  };
+  const lines = await (before
+    ? linesBefore(search, before, query.tail)
+    : firstLines(search(range), head, after));
+  return { lines, notes: [...notes] };
 }
 
 export class LogFrames implements FrameSource {

@@ -22,6 +22,17 @@ const id = v.pipe(name, v.nonEmpty('empty'));
 const filter = v.optional(text(FILTER_LENGTH_MAX), '');
 const offset = v.optional(count(2 ** 31), 0);
 const time = v.optional(v.pipe(v.number(), v.minValue(0), v.maxValue(8e12)));
+/** The ID of a log line, as its place in their order. */
+const line = v.optional(
+  v.pipe(
+    name,
+    v.regex(/^[^.]+\.\d{1,16}\.\d{1,16}$/, 'not the ID of a line'),
+    v.transform((each) => {
+      const [taskId = '', timeUs, number] = each.split('.');
+      return { task: { taskId }, timeUs: Number(timeUs), number: Number(number) };
+    }),
+  ),
+);
 
 const logsQuery = {
   references: v.optional(list(id, 100), []),
@@ -64,10 +75,17 @@ const SCHEMAS = {
     id,
     dataAt: v.strictObject({ seconds: count(2 ** 40), nanos: count(999_999_999) }),
   }),
-  logs: v.strictObject({ ...logsQuery, head: v.optional(count(LOG_TAIL_MAX)) }),
+  logs: v.strictObject({
+    ...logsQuery,
+    head: v.optional(count(LOG_TAIL_MAX)),
+    before: line,
+    after: line,
+  }),
   plan,
   rollback: v.strictObject({ stack: id, release: v.optional(count(2 ** 31)) }),
   apply: v.strictObject({ plan: name }),
+  follow: v.strictObject({ stack: v.optional(id) }),
+  cancel: v.strictObject({ id }),
   ticket: v.strictObject({ task: id, command: v.optional(list(text(4096), 64)) }),
   live: v.variant('view', [
     v.strictObject({ view: v.literal('none') }),

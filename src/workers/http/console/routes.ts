@@ -28,12 +28,20 @@ const CALLS: readonly TokenCall[] = [
   'plan',
   'rollback',
   'apply',
+  'follow',
+  'cancel',
 ];
 
 const call = (name: TokenCall): ConsoleRoute => ({
   method: 'POST',
   path: callPath(name),
   handle: async (request) => (await import('./handlers.ts')).HANDLERS[name](request),
+});
+
+/** The main page says that it has no such screen. */
+export const notFoundPage: PublicRoute['handlePublic'] = async (request) => ({
+  ...(await page('/', 'main').handlePublic(request)),
+  status: 404,
 });
 
 export const WEB_SOCKETS: readonly SocketRoute[] = [

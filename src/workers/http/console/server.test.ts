@@ -12,7 +12,7 @@ import { SERVICES } from '../../../shared/wire/gen/services.ts';
 import type { Calls } from '../lane-calls.ts';
 import { encodeRequest } from '../../../shared/client/over-calls.ts';
 import { ConsoleServer } from '../api/server.ts';
-import { WEB_ROUTES, WEB_SOCKETS } from './routes.ts';
+import { notFoundPage, WEB_ROUTES, WEB_SOCKETS } from './routes.ts';
 import { SilentClients } from '../../../../test/support/silent-clients.ts';
 
 const WAIT_MS = 30_000;
@@ -33,6 +33,7 @@ async function serve(t: TestContext, exec: Exec = () => assert.fail()) {
   const server = new ConsoleServer({
     routes: WEB_ROUTES,
     sockets: WEB_SOCKETS,
+    notFoundPage,
     calls,
     onError: assert.ifError,
   });
@@ -81,6 +82,13 @@ test('[CNS1] pages allow no inline script, and only the terminal allows inline s
     assert.match(headers.get('cache-control') ?? '', /immutable/);
   }
   assert.equal((await fetch(`${origin}/assets/terminal.html`)).status, 404);
+});
+
+test('[WEB2] a browser gets a page for an unknown path, and a program needs a token', async (t) => {
+  const { origin } = await serve(t);
+  const page = await fetch(`${origin}/nope`, { headers: { accept: 'text/html' } });
+  assert.deepEqual([page.status, await page.text()], [404, await (await fetch(origin)).text()]);
+  assert.equal((await fetch(`${origin}/nope`)).status, 401);
 });
 
 test('[CNS11] a terminal needs its own origin and host, and an unused ticket', async (t) => {

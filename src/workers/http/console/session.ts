@@ -38,7 +38,8 @@ export function sessionOf(token: ApiToken): Session {
     exec: grants(token, 'exec'),
     operate,
     deploy: isWhole && grants(token, 'admin'),
-    restore: grants(token, 'deployer'),
+    // An admin with a stack changes services only as an operator does.
+    restore: role === 'deployer' || (isWhole && grants(token, 'admin')),
     nodes: isWhole,
     volumes: isWhole,
     drain: isWhole && operate,

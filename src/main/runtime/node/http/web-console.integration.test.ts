@@ -7,8 +7,9 @@ import { test } from 'node:test';
 import { Config } from '@oclif/core';
 import { ConsoleApi } from '../../../../../test/support/console-api.ts';
 import { startWithConsole } from '../../../../../test/support/http-api.ts';
-import { Nodes } from '../../../../../test/support/nodes.ts';
-import type { DeployInput } from '../../../../shared/console/protocol.ts';
+import { Nodes, TIMEOUT_MS } from '../../../../../test/support/nodes.ts';
+import { until } from '../../../../../test/support/until.ts';
+import type { DeployFrame, DeployInput } from '../../../../shared/console/protocol.ts';
 import { NodeRole } from '../../../../shared/wire/gen/types.ts';
 import { connect, createConsoleLogin, createToken, listTokens, removeToken } from '../../../api.ts';
 import type { TokenOptions } from '../../../api.ts';
@@ -137,6 +138,46 @@ volumes:
     });
   });
 
+  await t.test('[CNS52] a deploy is followed and cancelled by its token or an admin', async () => {
+    const input = upload('stuck', WORKS, '');
+    const files = input.files.map((each) =>
+      'text' in each ? { ...each, text: each.text.replace('hostname==b', 'hostname==none') } : each,
+    );
+    const plan = await admin.call('plan', { ...input, files });
+    assert.match(plan.warnings.join('\n'), /^no node can run stuck_web now: /);
+    const applying = admin.apply(plan.id);
+    await until('the service is stored', TIMEOUT_MS, () =>
+      findService(cluster.control, 'stuck_web'),
+    );
+    const [colleague, deployer] = [
+      await logIn(),
+      await holder({ name: 'stuck-ci', role: 'deployer', stack: 'stuck' }),
+    ];
+    const following = await colleague.follow({ stack: 'stuck' });
+    const hidden = await Array.fromAsync(await deployer.follow({ stack: 'stuck' }));
+    assert.deepEqual(
+      hidden.filter(({ type }) => type !== 'heartbeat'),
+      [],
+    );
+    const seen: DeployFrame[] = [];
+    for await (const frame of following) {
+      seen.push(frame);
+      if (frame.type !== 'started') continue;
+      await assert.rejects(viewer.call('cancel', { id: frame.id }), /403/);
+      await assert.rejects(deployer.call('cancel', { id: frame.id }), /404/);
+      await colleague.call('cancel', { id: frame.id });
+    }
+    assert.partialDeepStrictEqual(seen.at(-1), { outcome: 'cancelled', left: { release: 1 } });
+    assert.deepEqual((await applying).at(-1), seen.at(-1));
+    const lock = { stack: 'stuck', lockId: 'next', action: 'removal' };
+    assert.ok((await cluster.releases.LockStack(lock)).locked);
+    await cluster.control.RemoveService({
+      serviceId: (await findService(cluster.control, 'stuck_web')).id,
+    });
+    await cluster.releases.RemoveReleases(lock);
+    await cluster.releases.UnlockStack(lock);
+  });
+
   await t.test('[CNS4] views follow the cluster, in pages', async () => {
     const task = { runtime: { case: 'container', value: { image: 'idle' } } } as const;
     const mode = { case: 'replicated', value: { replicas: 0n } } as const;
@@ -176,6 +217,7 @@ volumes:
     assert.partialDeepStrictEqual(frames.at(-1), { type: 'result', outcome: 'rolled-back' });
     const { service } = frames.findLast((frame) => frame.type === 'service') ?? assert.fail();
     assert.deepEqual(service.output?.lines, ['no database']);
+    assert.deepEqual([service.outcome, service.command], ['rolled-back', '']);
   });
 
   await t.test('[CNS5] roles and stacks hold in every view', async () => {
@@ -186,7 +228,7 @@ volumes:
       const { service, tasks, history } = await live.until(
         ({ view }) => view?.events.some(({ by }) => by === 'token console:ana') && view,
       );
-      assert.equal(service?.differences?.includes('env: change PASSWORD'), api !== viewer);
+      assert.ok(service?.differences?.includes('env: change PASSWORD'));
       assert.partialDeepStrictEqual(tasks, [{ name: 'shop_web.1', node: 'b', state: 'running' }]);
       assert.ok(history.some(({ exitCode }) => exitCode === 3));
       assert.doesNotMatch(JSON.stringify(live.frames), /hunter/);
