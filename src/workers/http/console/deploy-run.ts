@@ -176,6 +176,10 @@ export class DeployRun {
     const driver = new ReleaseDriver(cluster, lock, { timeoutMs: TIMEOUT_MS }, this.#view());
     const { applied, checkProtection } = await driver.deploy({ desired, plan, replan, restores });
     await checkProtection();
+    for (const { kind, action, name } of plan.changes) {
+      const row = kind === 'service' && action === 'unchanged' ? this.#rows.get(name) : undefined;
+      if (row !== undefined) this.#show({ ...row, outcome: 'unchanged' });
+    }
     const { length } = applied.services;
     const count = length === 1 ? '1 service is' : `${length} services are`;
     return { type: 'result', outcome: 'deployed', message: `${count} up to date` };
