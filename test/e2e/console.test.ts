@@ -197,7 +197,12 @@ async function saysNotFound({ origin, logIn }: Scene): Promise<void> {
 }
 
 async function fitsPhone({ admin }: Scene): Promise<void> {
-  const job = service('backup', 'true', '', 'mode: replicated-job');
+  const job = `
+  backup:
+    image: none
+    network_mode: host
+    command: [date]
+    deploy: { mode: replicated-job }`;
   const { outcome, report } = await admin.deploy('jobs', file(job));
   assert.equal(outcome, 'Deployed', report);
   await admin.openService('jobs_backup');
