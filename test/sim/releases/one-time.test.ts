@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CAUSE_WORDS } from '../../../src/shared/model/tasks/task-cause.ts';
+import { NodeSpecAvailability } from '../../../src/shared/wire/gen/specs.ts';
 import { api, imageOf, Shop, web } from './shop.ts';
 
 /** Images of `seed` without `crash` complete. Returns how often an image has started. */
@@ -105,5 +106,20 @@ for (const options of [{}, { atomic: true }, { isDetached: true }]) {
         assert.deepEqual([starts('seed:1'), shop.running], [1, ['api:1', 'web:1']], why);
       }
     }
+  });
+}
+
+for (const options of [{}, { atomic: true }]) {
+  test(`[MNG9] the next deploy starts a service that a drain has ended, with ${JSON.stringify(options)}`, async () => {
+    const once = { image: 'once:1', restart: 'no' };
+    const shop = await Shop.open({ once }, 1n, 2);
+    const [home] = shop.nodes.runsOn('shop_once');
+    await shop.nodes.setNode(home?.id ?? assert.fail(), {
+      availability: NodeSpecAvailability.DRAIN,
+    });
+    await shop.settle();
+    assert.deepEqual(shop.running, ['api:1', 'web:1']);
+    assert.equal(await shop.deploy({ once, api: api('2') }, options), 'ok');
+    assert.deepEqual(shop.running, ['api:2', 'once:1', 'web:1']);
   });
 }

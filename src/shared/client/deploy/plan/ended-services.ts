@@ -22,6 +22,8 @@ function hasEndedEarly(spec: ServiceSpec, tasks: readonly Task[]): boolean {
   if (last === undefined || tasks.some(({ status }) => status.state < TaskState.COMPLETE))
     return false;
   const { state, timestamp } = last.status;
+  // A drain has stopped the task, which did not finish its work either.
+  if (state === TaskState.SHUTDOWN || state === TaskState.ORPHANED) return givesUp(spec);
   if (state === TaskState.FAILED)
     return givesUp(spec) || FAILED_IN_DEPLOY_LABEL in last.annotations.labels;
   const ranMs = millisOf(timestamp) - millisOf(last.meta.createdAt);
