@@ -58,8 +58,9 @@ jobs:
           COMMIT: ${{ github.event.pull_request.head.sha }}
         run: |
           urls=$(skein deploy "shop-pr-$NUMBER" --prune)
+          url=$(grep -m 1 -F "//shop-pr-$NUMBER." <<< "$urls" || head -n 1 <<< "$urls")
           gh api --silent "repos/$GH_REPO/statuses/$COMMIT" \
-            -f context=Preview -f state=success -f target_url="$(head -n 1 <<< "$urls")"
+            -f context=Preview -f state=success -f target_url="$url"
 
   remove:
     if: >-
