@@ -170,7 +170,7 @@ function writeCode(message: MessageSchema): string {
 
 function readOne(field: FieldSchema): string {
   if (field.kind === 'message') return `${field.typeName}.read(r, (inner = r.nested(end)))`;
-  if (field.view) return 'r.view()';
+  if (field.view) return 'r.sharedBytes()';
   const cast = field.kind === 'enum' ? ` as ${field.typeName}` : '';
   return `r.${scalar(field)[0]}()${cast}`;
 }

@@ -354,6 +354,12 @@ export class Reader {
     return new Uint8Array(this.#buffer.subarray(at, at + size));
   }
 
+  /** Like `bytes`, and no Buffer either, but not copied. */
+  sharedBytes(): Uint8Array {
+    const { buffer, byteOffset, length } = this.view();
+    return new Uint8Array(buffer, byteOffset, length);
+  }
+
   /** A view of the next length-delimited field's content, not copied. */
   view(): Uint8Array {
     const size = this.varint();

@@ -250,7 +250,7 @@ export const AccessRequest: Codec<AccessRequest> = {
           r.leave(inner);
           break;
         case 18:
-          _data = r.view();
+          _data = r.sharedBytes();
           break;
         case 26:
           _resize = TerminalSize.read(r, (inner = r.nested(end)));
@@ -329,10 +329,10 @@ export const AccessResponse: Codec<AccessResponse> = {
       const tag = r.tag();
       switch (tag) {
         case 10:
-          _data = r.view();
+          _data = r.sharedBytes();
           break;
         case 18:
-          _errorData = r.view();
+          _errorData = r.sharedBytes();
           break;
         case 24:
           _exited = r.bool();
