@@ -71,7 +71,7 @@ const importing = (count: number): Row => ({
   run: ['skein env import --yes variables'],
 });
 
-/** `make` writes to `source`, and `measure` prints a figure of the copy. */
+/** `make` writes to `source`. `measure` must print the same for the source and the copy. */
 const copying = (size: string, make: string, measure: string): Row => ({
   title: `cp to a task, ${size}`,
   before: `mkdir source; cd source; ${make}`,

@@ -70,10 +70,7 @@ class Probe {
   #sinceMs = Date.now();
   #sinceService = false;
   #runningNow = 0;
-  /**
-   * The longest event-loop iterations of all readings, keyed by start time. Those between two
-   * measurements are left out.
-   */
+  /** The longest event-loop iterations during measured work, keyed by start time. */
   readonly longestTurns = new Map<number, Turn>();
 
   watchTurns(): void {

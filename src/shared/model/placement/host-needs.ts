@@ -9,7 +9,7 @@ export type HostNeeds = {
   readonly refusable: readonly Refusable[];
   /** Absent for a task that only adds capabilities or security options, which every engine supports. */
   readonly access?: HostAccess;
-  /** Its image is in the cluster's store, so the host needs an endpoint for that. */
+  /** Its image is stored on the managers, so the node must be able to fetch it from them. */
   readonly storedImage?: true;
   /** A port of its service is limited to an address, which only Skein nodes enforce. */
   readonly portAddress?: true;

@@ -742,8 +742,8 @@ test('[PL10] a service is spread evenly while the cluster grows node by node', (
   const shape = bench.shape();
   for (let node = 0; node < 100; node++) {
     bench.node(node, nodeFacts());
-    // Each new node has no more tasks than the earlier ones, so only the service's own tasks there
-    // can rank it lower.
+    // Each new node gets no more tasks of the other service than the earlier ones, so it is the
+    // first choice until it has tasks of this service.
     for (let i = node; i < 100; i += 10) bench.hold(other, node);
     bench.place(shape, 2);
     assert.deepEqual(bench.decide(), [node, node]);
