@@ -39,7 +39,10 @@ const objectsIn = (view: View): string[] =>
     ...(['services', 'networks', 'secrets', 'configs'] as const).flatMap((kind) =>
       [...view[kind].all()].map(({ spec }) => spec.annotations.name),
     ),
-    ...[...view.resources.all()].map(({ annotations }) => annotations.name),
+    // A node stores the record of its disk at its own pace, whatever is deployed.
+    ...[...view.resources.all()]
+      .map(({ annotations }) => annotations.name)
+      .filter((name) => !name.startsWith('com.skein.node-disk.')),
     ...[...view.tasks.all()].map((row) => `a task of ${row.shared().serviceAnnotations.name}`),
   ].toSorted();
 
