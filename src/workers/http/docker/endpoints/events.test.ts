@@ -65,15 +65,16 @@ test("past events of the cluster and the engine are merged by time, in Docker's 
 
 test('filters select events as in Docker, and the engine is not asked for what it cannot have', async (t) => {
   const { api, engine, create } = await setUp(t);
-  await create('app');
+  await create('app-settings');
   await create('db');
   const end = Date.now() / 1000 + 0.01;
   const names = async (more: object) =>
     namesIn(
       (await api.call(`GET /events?until=${end}&${filters({ type: ['config'], ...more })}`)).text,
     );
-  assert.deepEqual(await names({}), ['app', 'db']);
-  assert.deepEqual(await names({ config: { ap: true } }), ['app']);
+  assert.deepEqual(await names({}), ['app-settings', 'db']);
+  // The filter also matches the start of an ID. Those are random, but have no hyphen.
+  assert.deepEqual(await names({ config: { 'app-': true } }), ['app-settings']);
   assert.deepEqual(await names({ label: ['name=db'], event: ['create'] }), ['db']);
   assert.deepEqual(await names({ event: ['remove'] }), []);
   assert.deepEqual(await names({ scope: ['local'] }), []);
