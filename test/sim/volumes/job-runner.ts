@@ -337,8 +337,12 @@ export class JobRunner {
     const data = this.engine.volumes.get(name);
     if (data === undefined) return;
     assert.ok(!this.directories.has(keyOf(name, directory)), `${directory} would be overwritten`);
-    this.directories.set(keyOf(name, directory), { data });
-    this.#place(keyOf(name, directory), this.pooled.delete(name));
+    const isPooled = this.pooled.delete(name);
+    // As on a real node, an empty volume leaves no directory.
+    if (data !== '') {
+      this.directories.set(keyOf(name, directory), { data });
+      this.#place(keyOf(name, directory), isPooled);
+    }
     this.engine.volumes.delete(name);
     this.markers.delete(name);
   }

@@ -343,6 +343,25 @@ test('[VMOV131] after a move to the standby, the source becomes the standby, and
   }
 });
 
+test("[VMOV131] the source also becomes the standby if one of the task's volumes is empty", async () => {
+  for (const empty of ['data', 'logs']) {
+    const cluster = await MovingCluster.withDb({ also: 'logs' }, 1n, 5);
+    cluster.keptEmpty.add(empty);
+    for (const name of ['data', 'logs']) await cluster.setCopies(1, name);
+    await cluster.pass(60);
+    // The first of equal nodes is chosen, so the source must not be that one.
+    const first = cluster.home().engine.id;
+    await cluster.move(cluster.others().at(-1)?.engine.id);
+    await cluster.pass(60);
+    await cluster.setNode(first, { availability: DRAIN });
+    await cluster.pass(120);
+    const source = cluster.home();
+    await cluster.move(copyNodes(cluster)[0]);
+    await cluster.pass(120);
+    assert.deepEqual(copyNodes(cluster), [source.engine.id], empty);
+  }
+});
+
 test("[VMOV8] a standby needs no new room for its copy when the task's other volume gets copies", async () => {
   for (const [first, second] of [
     ['data', 'logs'],

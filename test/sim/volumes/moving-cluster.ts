@@ -23,6 +23,8 @@ export class MovingCluster extends VolumeCluster {
   readonly env: Env;
   /** By volume: the last write, which the next task must find. */
   readonly latest = new Map<string, string>();
+  /** The names of volumes that their tasks leave empty. */
+  readonly keptEmpty = new Set<string>();
   /** By volume: the data that a user has accepted in place of the last write. */
   readonly #accepted = new Map<string, (data: string) => boolean>();
 
@@ -167,8 +169,9 @@ export class MovingCluster extends VolumeCluster {
     for (const engine of this.engines.filter(({ hasDiskFailed }) => !hasDiskFailed)) {
       for (const { source, readonly } of engine.running.flatMap(({ task }) => mountsOf(task))) {
         if (readonly) continue;
-        engine.volumes.set(source, data);
-        this.latest.set(source, data);
+        const content = this.keptEmpty.has(source) ? '' : data;
+        engine.volumes.set(source, content);
+        this.latest.set(source, content);
       }
     }
   }
