@@ -2,8 +2,6 @@
 import type { Control } from '../../../shared/client/cluster.ts';
 import { hasOfficialImage } from '../../../shared/client/consequences/tag-moved.ts';
 import type { DesiredStack, Plan } from '../../../shared/client/deploy/steps.ts';
-import { pullPolicyOf } from '../../../shared/model/images/pull-policy.ts';
-import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import { type Resolving, withRunningDigests } from '../service/image-digests.ts';
 
 export type PlannedStack = { readonly desired: DesiredStack; readonly plan: Plan };
@@ -21,15 +19,13 @@ export async function withScriptImages(
   which: Resolving | undefined,
   planOf: (desired: DesiredStack) => Promise<Plan>,
 ): Promise<PlannedStack> {
-  const namesOf = (test: (spec: ServiceSpec) => boolean): readonly string[] =>
-    desired.services.filter(test).map(({ annotations }) => annotations.name);
-  const official = namesOf(hasOfficialImage);
-  const pulled = namesOf(
-    ({ annotations }) => which === 'always' || pullPolicyOf(annotations.labels) === 'always',
-  );
+  const official = desired.services
+    .filter(hasOfficialImage)
+    .map(({ annotations }) => annotations.name);
+  const wantsNewest = which === 'always';
   const kept = (plan.dangers ?? [])
     .flatMap(({ code, service }) => (code === 'tag-moved' ? service : []))
-    .filter((name) => official.includes(name) && !pulled.includes(name));
+    .filter((name) => official.includes(name) && !wantsNewest);
   const pinned =
     kept.length === 0
       ? desired
@@ -37,7 +33,7 @@ export async function withScriptImages(
   const { dangers = [], warnings = [], ...rest } = kept.length === 0 ? plan : await planOf(pinned);
   const left = dangers.filter(
     ({ code, service }) =>
-      !(code === 'tag-moved' && pulled.includes(service)) &&
+      !(code === 'tag-moved' && wantsNewest) &&
       !(code === 'tag-unresolved' && official.includes(service)),
   );
   // The warnings have the text of each danger too.

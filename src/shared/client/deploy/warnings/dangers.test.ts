@@ -305,14 +305,14 @@ test("[CHG13] a migration's rollback is refused, and only warns for Docker's cli
     assert.match(warnings.join(), /skein stack rollback s/);
   }));
 
-const pinned = (digit: string, db = {}): DesiredStack =>
+const pinned = (digit: string, db = {}, app: object = { pull_policy: 'always' }): DesiredStack =>
   edited(
     stack({
       services: {
         db: { image: 'postgres:15', volumes: ['d:/d'], ...db },
         cache: { image: 'redis:7' },
-        web: { image: 'me/app', volumes: ['u:/u'], 'x-skein': { routes: ['a.test:80'] } },
-        worker: { image: 'me/app', volumes: ['u:/u'] },
+        web: { image: 'me/app', volumes: ['u:/u'], 'x-skein': { routes: ['a.test:80'] }, ...app },
+        worker: { image: 'me/app' },
       },
       volumes: { d: {}, u: {} },
     }),
@@ -322,16 +322,19 @@ const pinned = (digit: string, db = {}): DesiredStack =>
       }),
   );
 
-test('[CHG10] a moved tag is a danger only if it alone restarts a service with data', () =>
+test('[CHG10] a moved tag is a danger for a service with data, unless the file or the command asks for it', () =>
   inCluster(async (cluster) => {
     await deployStack(cluster, pinned('1'));
-    assert.match(
-      await dangersOf(cluster, pinned('2')),
-      /^tag-moved: service s_db [^\n]*--resolve-image changed[^\n]*$/,
-    );
+    for (const more of [{}, { environment: ['A=1'] }]) {
+      assert.match(
+        await dangersOf(cluster, pinned('2', more)),
+        /^tag-moved: service s_db [^\n]*--resolve-image changed[^\n]*$/,
+      );
+    }
+    assert.match(await dangersOf(cluster, pinned('2', {}, {})), /^tag-moved: service s_web /m);
     for (const desired of [
       pinned('1'),
-      pinned('2', { environment: ['A=1'] }),
+      pinned('2', { pull_policy: 'always' }),
       pinned('2', { image: 'postgres:16' }),
       await limitedTo(cluster, pinned('2'), ['db']),
     ])

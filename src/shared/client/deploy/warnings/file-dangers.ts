@@ -1,11 +1,12 @@
 /** The dangers of a deploy that only a client with the files can see. The leader finds the others (CHG1). */
 import { changedDirectories } from '../../../model/data/sent-directories.ts';
 import { neverRuns } from '../../../model/services/schedule.ts';
+import { canonicalImage } from '../../../spec/image-names.ts';
 import { emptied, type Payload, type PayloadFinder } from '../../consequences/emptied.ts';
 import { type Finding, warning } from '../../consequences/facts.ts';
 import { lostVariables } from '../../consequences/lost-variables.ts';
 import { olderBuild } from '../../consequences/older-build.ts';
-import { ownTags, tagMoved } from '../../consequences/tag-moved.ts';
+import { tagMoved } from '../../consequences/tag-moved.ts';
 import { reportsIn } from '../../reported-data.ts';
 import { type Draft, nameOf, type Stored } from '../draft.ts';
 import type { PlannedObjects } from '../resolving.ts';
@@ -38,7 +39,7 @@ export function* fileDangers(draft: Draft, objects: PlannedObjects): Iterable<Fi
   const { services, builtImages = [], unsetValues = [], selection } = desired;
   const stored = new Map(current.services.map((service) => [nameOf(service), service.spec]));
   const changed = new Map(change.specs.map((spec) => [spec.annotations.name, spec]));
-  const own = ownTags([...services, ...(selection?.others ?? [])], builtImages);
+  const builtTags = new Set(builtImages.map(canonicalImage));
   const reports = reportsIn(current.serviceData);
   const payloadOf = payloadFinder(draft, objects);
   const unsetOf = Map.groupBy(unsetValues, ({ kind, object }) =>
@@ -74,6 +75,7 @@ export function* fileDangers(draft: Draft, objects: PlannedObjects): Iterable<Fi
     yield* olderBuild(before, spec, desired.aheadOfCheckout?.includes(name) === true);
     if (after === undefined) continue;
     // Naming a service asks for its newest image.
-    if (selection?.named.includes(name) !== true) yield* tagMoved(before, after, own, reports);
+    if (selection?.named.includes(name) !== true)
+      yield* tagMoved(before, after, builtTags, reports);
   }
 }
