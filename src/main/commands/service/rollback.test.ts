@@ -37,6 +37,20 @@ describe('rollbacks and stalled updates', () => {
     );
   });
 
+  test('[CHG21] a script needs --yes for a rollback that is a dangerous change', async () => {
+    const database = () => socket.store.view((view) => view.services.byName('db'))?.spec;
+    const mount = ['--mount', 'source=pg,target=/pg'];
+    await run('service:create', ['-d', '--name', 'db', ...mount, 'postgres:15']);
+    await run('service:update', ['-d', '--image', 'postgres:16', 'db']);
+    const upgraded = database();
+    await fails('service:rollback', ['-d', 'db'], /dangerous change.* --yes/);
+    await fails('service:update', ['-d', '--rollback', 'db'], /dangerous change.* --yes/);
+    assert.deepEqual(database(), upgraded);
+    const { stderr } = await run('service:rollback', ['-d', '--yes', 'db']);
+    assert.equal(stderr.match(/^Warning: .*postgres:15/gm)?.length, 1, stderr);
+    assert.notDeepEqual(database(), upgraded);
+  });
+
   test('a service without a previous spec is named, with the reason', async () => {
     await run('service:create', ['-d', '--name', 'fresh', 'nginx']);
     await fails('service:rollback', ['-d', 'fresh'], /service fresh: .* never updated or /);

@@ -1,6 +1,7 @@
 /** `skein service rollback`: back to how a service was before its last update. */
 import { argument } from '../../cli/flags/arguments.ts';
 import { ClientCommand } from '../../cli/base-commands/client-command.ts';
+import { yesFlag } from '../../cli/confirm.ts';
 import { withCluster } from '../../cli/connection.ts';
 import {
   protectionCheck,
@@ -9,6 +10,7 @@ import {
 import { findService } from '../../../shared/client/lookup.ts';
 import { linesOnceOn, warningsOf } from '../../cli/present/plan.ts';
 import { progressOn } from '../../cli/rollout/progress.ts';
+import { confirmRollback } from '../../cli/service/confirm-rollback.ts';
 import { waitFlags } from '../../cli/service/flags.ts';
 import { timeoutMsOf, waitForServices } from '../../cli/rollout/wait.ts';
 import { updateService, withLatestService } from '../../../shared/client/service-writes.ts';
@@ -20,7 +22,7 @@ export class ServiceRollbackCommand extends ClientCommand {
   static override examples = ['<%= config.bin %> <%= command.id %> web'];
   static override names = { service: 'service' } as const;
   static override args = { service: argument('Name or ID of the service') };
-  static override flags = waitFlags;
+  static override flags = { ...waitFlags, ...yesFlag };
 
   async run(): Promise<void> {
     const { args, flags } = await this.parse(ServiceRollbackCommand);
@@ -31,6 +33,7 @@ export class ServiceRollbackCommand extends ClientCommand {
       const checkProtection = await protectionCheck(cluster, [previousSpec ?? spec]);
       const update = { spec, rollback: true };
       const warnOnce = linesOnceOn(this.terminal);
+      await confirmRollback(cluster, id, flags, warnOnce);
       await withLatestService(cluster, stored, update, (latest) =>
         updateService(cluster, latest, update, (warnings) => warnOnce(warningsOf(warnings))),
       );

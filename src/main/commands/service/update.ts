@@ -17,6 +17,8 @@ import { withNetworkNames, withReferences } from '../../../shared/client/referen
 import { withLogin } from '../../cli/service/registry-auth.ts';
 import { updatedSpec } from '../../cli/service/spec-of-flags.ts';
 import { shellWords } from '../../../shared/spec/syntax/words.ts';
+import { yesFlag } from '../../cli/confirm.ts';
+import { confirmRollback } from '../../cli/service/confirm-rollback.ts';
 import { NotConverged, timeoutMsOf, waitForServices } from '../../cli/rollout/wait.ts';
 import { linesOnceOn, warningsOf } from '../../cli/present/plan.ts';
 import {
@@ -60,7 +62,7 @@ export class ServiceUpdateCommand extends ClientCommand {
   static override args = {
     service: argument('Name or ID of the service'),
   };
-  static override flags = { ...updateFlags, ...waitFlags };
+  static override flags = { ...updateFlags, ...waitFlags, ...yesFlag };
 
   async run(): Promise<void> {
     const { args, flags } = await this.parse(ServiceUpdateCommand);
@@ -73,6 +75,7 @@ export class ServiceUpdateCommand extends ClientCommand {
       const { id } = first;
       if (flags.image !== undefined) flags.image = await listedImage(cluster, flags.image);
       const warnOnce = linesOnceOn(this.terminal);
+      if (flags.rollback) await confirmRollback(cluster, id, flags, warnOnce);
       const withFlags = async (stored: ServiceSpec): Promise<ServiceSpec> => {
         let spec = updatedSpec(
           await withNetworkNames(control, stored),
