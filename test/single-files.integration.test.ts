@@ -59,11 +59,16 @@ async function open(t: TestContext) {
       fs.writeFileSync(join(directory, name), data, { mode });
     }
     /** Resolves with the warnings and the plan. By default, rejects if the change is dangerous. */
-    async function deploy(web: object = MOUNT, volumes = {}, others = {}): Promise<string> {
+    async function deploy(
+      web: object = MOUNT,
+      volumes = {},
+      others = {},
+      top = {},
+    ): Promise<string> {
       const path = join(directory, 'compose.yaml');
       fs.writeFileSync(
         path,
-        JSON.stringify({ services: { web: { image: 'a', ...web }, ...others }, volumes }),
+        JSON.stringify({ services: { web: { image: 'a', ...web }, ...others }, volumes, ...top }),
       );
       const terminal = new FakeTerminal();
       const written = await desiredStack(
@@ -361,6 +366,17 @@ test('[BIND32] the plan names a state file beside a volume with its own backups'
     data: { 'x-skein': { backup: { to: 'vault', schedule: '@daily' } } },
   });
   assert.deepEqual(output.match(/(?<=do not include )[^:]+/g), ['file ./f']);
+});
+
+test("[VAPI85] a state file beside the stack's backups is refused unless it is skipped", async (t) => {
+  const { deploy } = (await open(t)).checkout({ f: `${SQLITE}rows`, conf: 'a' });
+  const web = { volumes: ['./f:/f', './conf:/conf'] };
+  const withBackup = (skip: string[]) =>
+    deploy(web, {}, {}, { 'x-skein': { backup: { to: 'vault', schedule: '@daily', skip } } });
+  await deploy(web);
+  await assert.rejects(withBackup([]), /shop_web can write to \.\/f .*"skip: \[\.\/f\]"/);
+  assert.doesNotMatch(await withBackup(['./f']), /do not include/);
+  await assert.rejects(withBackup([]), /can write to \.\/f/);
 });
 
 test('[BIND32] a restore names a written file, and the first step of its advice keeps the file', async (t) => {

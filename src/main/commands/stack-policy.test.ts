@@ -218,7 +218,7 @@ describe("a stack's backups and copies", () => {
       withPaths([], pg),
       /gap_db can write to \/srv\/pg .*"skip: \[\/srv\/pg\]"/,
     );
-    await assert.rejects(withPaths(['./pg'], pg), /absolute paths/);
+    await assert.rejects(withPaths(['pg'], pg), /absolute paths/);
     assert.doesNotMatch(await withPaths(['/srv/'], pg), /do not include/);
     assert.equal(gaps(), '');
     // As version 0.7 has stored it.

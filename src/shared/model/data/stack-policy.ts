@@ -1,7 +1,8 @@
 /** The backups and copies that a stack sets for all its volumes, and which volumes inherit them (VAPI40). */
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
 import type { VolumePolicy, VolumeSettings } from '../../wire/gen/volume_records.ts';
-import { type DataUse, isWithin, type ReportedData, specDataUses, UNREPORTED } from './data.ts';
+import { isWithin, type ReportedData, specDataUses, UNREPORTED } from './data.ts';
+import type { KeptFile } from './mount-labels.ts';
 import { bindModeOf } from './node-data.ts';
 
 /** No volume's name has a colon. */
@@ -51,8 +52,9 @@ export function withInherited(
   return { backup, copies, maxPause: own?.maxPause ?? settings?.maxPause };
 }
 
-export const isSkipped = (policy: StackPolicy | undefined, { key }: DataUse): boolean =>
-  policy?.coverage?.skippedPaths.some((path) => isWithin(key, path)) === true;
+/** @param path an absolute path on a node, or a single file as the Compose file names it */
+export const isSkipped = (policy: StackPolicy | undefined, path: string): boolean =>
+  policy?.coverage?.skippedPaths.some((each) => isWithin(path, each)) === true;
 
 /** The paths on the host that the service writes to, and that its stack's backups omit without consent (VAPI85). */
 export function omittedPaths(
@@ -62,8 +64,20 @@ export function omittedPaths(
 ): readonly string[] {
   if (policy?.settings?.backup === undefined || bindModeOf(spec) === 'unpinned') return [];
   return specDataUses(spec, reported)
-    .filter((use) => use.kind === 'directory' && use.writes && !isSkipped(policy, use))
+    .filter((use) => use.kind === 'directory' && use.writes && !isSkipped(policy, use.key))
     .map(({ key }) => key);
+}
+
+/** The same for the service's state files. Other single files are mostly configuration. */
+export function omittedFiles(
+  policy: StackPolicy | undefined,
+  spec: ServiceSpec,
+  files: readonly KeptFile[],
+): readonly string[] {
+  if (policy?.settings?.backup === undefined || bindModeOf(spec) === 'unpinned') return [];
+  return files.flatMap(({ name, writes, isState }) =>
+    writes && isState && !isSkipped(policy, name) ? name : [],
+  );
 }
 
 export const omittedPathsFix = (paths: readonly string[]): string =>

@@ -72,10 +72,10 @@ export function stackPolicyIn(
   );
   if (parts.length === 0 && !expendable) return undefined;
   const skip = [keys.backup?.skip ?? []].flat().map((path = '') => path);
-  for (const path of skip.filter((each) => !each.startsWith('/')))
+  for (const path of skip.filter((each) => !/^\.{0,2}\//.test(each)))
     diagnostics.wrong(
       block.get('backup')?.place ?? place,
-      `"skip" lists absolute paths on a node, which "${path}" is not`,
+      `"skip" lists absolute paths on a node, and single files such as ./app.db, but "${path}" is neither`,
     );
   const volumes = [...entriesOf(entriesOf(lowered).get('volumes')?.value)];
   const withOwn = (part: string): readonly string[] =>
@@ -86,7 +86,7 @@ export function stackPolicyIn(
       expendable,
       ownBackup: withOwn('backup'),
       ownCopies: withOwn('copies'),
-      skippedPaths: skip.map(cleanPath),
+      skippedPaths: skip.map((path) => (path.startsWith('/') ? cleanPath(path) : path)),
     },
   };
 }

@@ -22,6 +22,7 @@ import { keptVersionsOf } from '../../../../shared/model/data/mount-labels.ts';
 import { bindModeOf } from '../../../../shared/model/data/node-data.ts';
 import { isInWalMode } from '../../../../shared/model/data/sqlite.ts';
 import {
+  isSkipped,
   omittedPaths,
   omittedPathsFix,
   stackPolicyName,
@@ -117,8 +118,9 @@ function ofFiles(view: View, service: Service): Found[] {
   const stack = stackOf(service);
   if (stack === undefined || keptVersionsOf(spec.task).length === 0) return [];
   if (isRun(spec.annotations) || bindModeOf(spec) === 'unpinned') return [];
-  const [first, ...others] = possibleDataUses(claimantOfSlot(service, 1)).filter((use) =>
-    isWrittenFile(view, use),
+  const policy = volumePolicies.find(view, stackPolicyName(stack))[0]?.value;
+  const [first, ...others] = possibleDataUses(claimantOfSlot(service, 1)).filter(
+    (use) => isWrittenFile(view, use) && !isSkipped(policy, use.name),
   );
   const kind = first && protectionOf(view, stack);
   if (first === undefined || kind === undefined) return [];

@@ -3,10 +3,12 @@ import { deepEqual } from '../../../kit/deep-equal.ts';
 import { singleLine } from '../../../kit/message-lines.ts';
 import { hasHooks } from '../../../model/backups/backup-hooks.ts';
 import { type DataUse, dataText, declaredSpecData } from '../../../model/data/data.ts';
+import { type KeptFile, keptVersionsOf } from '../../../model/data/mount-labels.ts';
 import { ANONYMOUS, bindModeOf } from '../../../model/data/node-data.ts';
 import {
   inherits,
   isSkipped,
+  omittedFiles,
   omittedPaths,
   omittedPathsFix,
   type StackPolicy,
@@ -38,7 +40,7 @@ const isCache = (draft: Draft, name: string): boolean =>
 function whyMissed(draft: Draft, spec: ServiceSpec, use: DataUse): string | undefined {
   const { kind, name, mount, scope } = use;
   if (kind === 'directory')
-    return bindModeOf(spec) === 'unpinned' || isSkipped(draft.desired.stackPolicy, use)
+    return bindModeOf(spec) === 'unpinned' || isSkipped(draft.desired.stackPolicy, use.key)
       ? undefined
       : 'it is a path on the host. Keep data in a named volume, or add ":ro"';
   if (kind === 'anonymous' || mount === undefined) return undefined;
@@ -81,7 +83,7 @@ function* missedFiles({ desired }: Draft): Iterable<string> {
   const all = [stackPolicy, ...volumeProtections].map((each) => each?.settings);
   if (!all.some((settings) => settings?.backup ?? settings?.copies?.count)) return;
   for (const { name, writes, isState } of mountOptions.flatMap(({ file }) => file?.kept ?? [])) {
-    if (!writes || !isState) continue;
+    if (!writes || !isState || isSkipped(stackPolicy, name)) continue;
     yield (
       `the stack's backups and copies do not include file ${singleLine(name)}: it is a single file. If the service writes to it, ` +
       'keep it in a mounted directory; otherwise add ":ro". Once it is written, "skein problems" says how to keep its contents'
@@ -93,11 +95,21 @@ function* missedFiles({ desired }: Draft): Iterable<string> {
 export function refuseOmissions(draft: Draft): void {
   const { desired, current } = draft;
   const policy = desired.stackPolicy ?? (desired.selection && current.stackPolicy);
+  const omitted = (of: StackPolicy | undefined, spec: ServiceSpec, files: readonly KeptFile[]) => [
+    ...omittedPaths(of, spec),
+    ...omittedFiles(of, spec, files),
+  ];
   const known = new Set(
-    draft.owned(current.services).flatMap(({ spec }) => omittedPaths(current.stackPolicy, spec)),
+    draft
+      .owned(current.services)
+      .flatMap(({ spec }) => omitted(current.stackPolicy, spec, keptVersionsOf(spec.task))),
   );
+  const options = Map.groupBy(desired.mountOptions ?? [], ({ service }) => service);
   for (const spec of [...desired.services, ...(desired.selection?.others ?? [])]) {
-    const paths = [...new Set(omittedPaths(policy, spec)).difference(known)];
+    const files =
+      options.get(spec.annotations.name)?.flatMap(({ file }) => file?.kept ?? []) ??
+      keptVersionsOf(spec.task);
+    const paths = [...new Set(omitted(policy, spec, files)).difference(known)];
     if (paths.length === 0) continue;
     draft.refuseThat(
       'conflict',
