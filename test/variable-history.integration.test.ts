@@ -34,6 +34,8 @@ type Text = {
   /** The names without a default, among `needs` and among `mayUse`. */
   readonly requires: readonly string[];
   readonly mayRequire: readonly string[];
+  /** Those that replaced lines require. Compose evaluates such a line even if no value depends on it. */
+  readonly onceRequired?: readonly string[];
 };
 
 const plain = (text: string): Text => ({
@@ -116,7 +118,10 @@ function imported(dice: Dice, file: File): Edit {
         requires: unset(next.requires),
         mayRequire: unset(next.mayRequire),
       });
-    } else own.set(name, concatenated([optional(earlier), rest]));
+    } else {
+      const onceRequired = [...earlier.requires, ...(earlier.onceRequired ?? [])];
+      own.set(name, { ...concatenated([optional(earlier), rest]), onceRequired });
+    }
     return next;
   });
   const input = concatenated(lines).text;
@@ -150,10 +155,10 @@ function sorted(file: File, uses: 'needs' | 'mayUse'): string | undefined {
   return text;
 }
 
-const lacks = (file: File, names: 'requires' | 'mayRequire'): boolean =>
+const lacks = (file: File, names: 'requires' | 'mayRequire' | 'onceRequired'): boolean =>
   file
     .values()
-    .some((each) => each[names].some((name) => name !== PROJECT_NAME && !file.has(name)));
+    .some((each) => each[names]?.some((name) => name !== PROJECT_NAME && !file.has(name)));
 
 /** Also a name that tests whether its own earlier line is empty counts as a cycle. */
 const mayFail = ({ file, input }: Edit, error: string): boolean =>
@@ -218,6 +223,8 @@ async function compare(seed: number): Promise<readonly [number, number]> {
     const mustFail = sorted(edit.file, 'needs') === undefined || lacks(edit.file, 'requires');
     // Only the values decide whether a cycle through a default is one.
     if (!mustFail && sorted(edit.file, 'mayUse') === undefined) continue;
+    // Compose may refuse this file, and then has no values to compare with.
+    if (!mustFail && lacks(edit.file, 'onceRequired')) continue;
     const { error, printed } = await run(edit);
     messages.push(printed);
     assert.ok(error === '' ? !mustFail : mustFail || mayFail(edit, error), history);
