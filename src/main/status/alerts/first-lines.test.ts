@@ -83,7 +83,7 @@ for (const hasBackup of [true, false]) {
       'It does not recover by itself: there is no standby copy of volume shop_data.',
       'To bring it back without losing data, start or restart n1.',
       hasBackup
-        ? `Only if n1 is lost for good, restore the last backup, which loses the writes since ${copied}: run "skein backup restore shop_data".`
+        ? `Only if n1 is permanently lost, restore the last backup, which loses the writes since ${copied}: run "skein backup restore shop_data".`
         : 'There is no backup of volume shop_data either, so keep the disk of n1.',
     ]);
   });

@@ -84,7 +84,7 @@ const hasPlace = (view: View, { service }: Down): boolean =>
     return isWanted(row) && node !== undefined && isAvailable(node);
   });
 
-/** Why a service without data cannot go on elsewhere. Undefined if none is known to be stuck. */
+/** Why a service without data cannot run elsewhere. Undefined if none is known to be stuck. */
 function whyStuck(view: View, { nodeId, own, problems }: Subject): string | undefined {
   const others = [...view.nodes.all()].filter((node) => node.id !== nodeId && isAvailable(node));
   const pinned = own.find(({ service }) => {
@@ -113,7 +113,7 @@ function underWay(view: View, { volumes }: Subject): SentencePart[] | undefined 
   return sentence`it is recovering: ${volumesText(view, busy)} ${are} ${operationTitle(operation)}`;
 }
 
-/** The ways to go on without the node. */
+/** The ways to continue without the node. */
 function lossyAdvice(host: string, stranded: Stranded | undefined): SentencePart[][] {
   if (stranded === undefined) return [];
   const { failoverAt, copiedAt, commands, notes } = stranded;

@@ -1,4 +1,4 @@
-/** What becomes of the volumes whose node is down, and what each way to go on without that node loses. */
+/** What becomes of the volumes whose node is down, and what each way to continue without that node loses. */
 import { skeinCommand } from '../../../../shared/client/diagnosis/diagnosis.ts';
 import { byCaptureTime } from '../../../../shared/model/data/data-order.ts';
 import { restoreAdvice } from '../../../../shared/model/data/restore-advice.ts';
@@ -81,7 +81,7 @@ function backupNote(view: View, uncopied: readonly Volume[], host: string): Sent
   const at = new Date(millisOf(backedUpAt(view, saved)));
   const { text } = restoreAdvice(saved.value, knownVolumes(view));
   return [
-    sentence`only if ${host} is lost for good, restore the last backup, which loses the writes since ${at}: run ${text}`,
+    sentence`only if ${host} is permanently lost, restore the last backup, which loses the writes since ${at}: run ${text}`,
     ...notes,
   ];
 }
