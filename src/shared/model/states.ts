@@ -7,7 +7,7 @@
  */
 import type { Node } from '../wire/gen/objects.ts';
 import { NodeSpecAvailability } from '../wire/gen/specs.ts';
-import { NodeStatusState, TaskState } from '../wire/gen/types.ts';
+import { NodeStatusState, RaftMemberStatusReachability, TaskState } from '../wire/gen/types.ts';
 
 type Desired = { readonly desiredState: TaskState };
 type Status = { readonly state: TaskState };
@@ -37,6 +37,10 @@ export const isLiveReplica = (task: Desired & Observed): boolean =>
   isWantedReplica(task) && !hasEnded(task);
 
 export const isReady = (node: Node): boolean => node.status.state === NodeStatusState.READY;
+
+/** Whether it takes part in the raft group, which it does before its node is ready. */
+export const isReachableManager = ({ managerStatus }: Node): boolean =>
+  managerStatus?.reachability === RaftMemberStatusReachability.REACHABLE;
 
 /** False for a node that was removed, unlike `isDead`. */
 export const isDown = (node: Node | undefined): boolean =>

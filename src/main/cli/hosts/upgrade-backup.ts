@@ -6,7 +6,7 @@ import type { Cluster } from '../../../shared/client/cluster.ts';
 import { nodeName } from '../../../shared/client/diagnosis/diagnosis.ts';
 import { whyOf } from '../../../shared/kit/why.ts';
 import { UPGRADE_BACKUPS } from '../../../shared/model/backups/backups.ts';
-import { isReady } from '../../../shared/model/states.ts';
+import { isReachableManager } from '../../../shared/model/states.ts';
 import { unlockKeyText } from '../../../shared/model/unlock-key.ts';
 import { contentOf, writeBackup } from '../../cluster/backup/backup-file.ts';
 import { CommandError } from '../command-error.ts';
@@ -26,7 +26,9 @@ export async function backUpOnManagers(
 ): Promise<string> {
   const managers = steps.filter(({ node }) => node.managerStatus !== undefined);
   if (managers.every(isCurrent)) return '';
-  const running = managers.filter(({ node, installed }) => installed.isRunning && isReady(node));
+  const running = managers.filter(
+    ({ node, installed }) => installed.isRunning && isReachableManager(node),
+  );
   if (running.length === 0) {
     throw new CommandError(
       'cannot back up the cluster: every running manager is skipped; add --passphrase-file FILE to write the backup on this machine',

@@ -1,7 +1,8 @@
 /** How far a promotion or a demotion has come, and what it waits for, from the nodes that a manager shows. */
+import { isReachableManager } from '../../model/states.ts';
 import type { Node } from '../../wire/gen/objects.ts';
 import type { StatusResponse } from '../../wire/gen/operations.ts';
-import { NodeRole, NodeStatusState, RaftMemberStatusReachability } from '../../wire/gen/types.ts';
+import { NodeRole, NodeStatusState } from '../../wire/gen/types.ts';
 
 export type RoleChange =
   | { readonly state: 'done' }
@@ -19,9 +20,6 @@ const joining = (why: string): RoleChange => ({
 const over = (why: string): RoleChange => ({ state: 'over', why });
 const DONE: RoleChange = { state: 'done' };
 
-const isReached = ({ managerStatus }: Node): boolean =>
-  managerStatus?.reachability === RaftMemberStatusReachability.REACHABLE;
-
 export function judgeRoleChange(
   nodes: readonly Node[],
   nodeId: string,
@@ -34,7 +32,7 @@ export function judgeRoleChange(
 }
 
 function judgePromotion(node: Node): RoleChange {
-  if (node.role === NodeRole.MANAGER && isReached(node)) return DONE;
+  if (node.role === NodeRole.MANAGER && isReachableManager(node)) return DONE;
   if (node.status.state !== NodeStatusState.READY) {
     return waiting('the node is not ready; it will become a manager when it reconnects');
   }
@@ -66,7 +64,7 @@ function judgeDemotion(nodes: readonly Node[], node: Node): RoleChange {
 
 function whyStillMember(nodes: readonly Node[], node: Node): string {
   const others = nodes.filter((n) => n.managerStatus !== undefined && n.id !== node.id);
-  const missing = others.filter((other) => !isReached(other));
+  const missing = others.filter((other) => !isReachableManager(other));
   if (others.length - missing.length > others.length / 2) {
     const leads = node.managerStatus?.leader === true;
     return leads

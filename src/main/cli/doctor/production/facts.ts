@@ -1,4 +1,5 @@
 /** Reads the cluster, and groups its nodes by host. */
+import { isReachableManager } from '../../../../shared/model/states.ts';
 import type { Cluster } from '../../../../shared/client/cluster.ts';
 import { ifOffered } from '../../../../shared/client/consequences/check.ts';
 import { nodeName } from '../../../../shared/client/diagnosis/diagnosis.ts';
@@ -12,11 +13,7 @@ import { isServing } from '../../../../shared/model/tasks/task-condition.ts';
 import { Code, unless } from '../../../../shared/rpc/errors.ts';
 import type { DrainEffects } from '../../../../shared/wire/gen/consequences.ts';
 import type { Node, Service, Task } from '../../../../shared/wire/gen/objects.ts';
-import {
-  NodeStatusState,
-  RaftMemberStatusReachability,
-  TaskState,
-} from '../../../../shared/wire/gen/types.ts';
+import { NodeStatusState, TaskState } from '../../../../shared/wire/gen/types.ts';
 import { machineOf } from '../../../workloads/volumes/machines.ts';
 import { readRepeating } from './swarm-defaults.ts';
 import { readOrdinary } from '../../without-previews.ts';
@@ -136,9 +133,7 @@ export class Hosts {
   constructor(nodes: readonly Node[]) {
     this.nodes = nodes.toSorted((a, b) => nodeName(a).localeCompare(nodeName(b)));
     this.managers = this.nodes.filter(({ managerStatus }) => managerStatus !== undefined);
-    this.reachableManagers = this.managers.filter(
-      ({ managerStatus }) => managerStatus?.reachability === RaftMemberStatusReachability.REACHABLE,
-    );
+    this.reachableManagers = this.managers.filter(isReachableManager);
     const names = new Map<string, string>();
     const taken = new Set<string>();
     for (const node of this.nodes) {
