@@ -20,6 +20,9 @@ import { requireRole } from '../../cli/require-role.ts';
 import { timeoutMsOf } from '../../cli/rollout/wait.ts';
 import { singleLine } from '../../cli/terminal/terminal-text.ts';
 
+const INTERRUPTED =
+  '\nThe patch was interrupted. Its current server may be drained, and the services that wait for it stay down until you run the command again.\n';
+
 export class ClusterPatchCommand extends ClientCommand {
   static override summary = "Upgrade the servers' packages and reboot them, one at a time";
   static override description =
@@ -87,13 +90,19 @@ export class ClusterPatchCommand extends ClientCommand {
           'cannot patch the cluster: it has changed since the plan was made; run the command again',
         );
       }
+      // The run ends at once, because a server cannot be given back while it installs or reboots.
+      const onInterrupt = (): void => {
+        this.terminal.err(INTERRUPTED);
+        process.kill(process.pid, 'SIGINT');
+      };
+      process.once('SIGINT', onInterrupt);
       const outages = await runPatch(controlOf(cluster, this.terminal, timeoutMs), plan, state, {
         timeoutMs,
         hostOf: ({ id }) => hosts.byNode.get(id) ?? assert.fail('no host'),
         claimed: hosts.toClaim,
         skipped: hosts.skipped.map(({ id }) => id),
         report,
-      });
+      }).finally(() => process.off('SIGINT', onInterrupt));
       this.print(
         count > 0 ? `Patched and rebooted ${serversText(count)}.` : 'Finished the earlier run.',
       );
