@@ -100,11 +100,15 @@ if systemctl reboot; then sleep 60; else echo ${REFUSED} >${RUN_DIR}/result; fi`
 
 const TEST_NAME = 'skein-start-test';
 
-/** The image has only the host's shell and its libraries, so the test needs no registry. It uses the node's engine. */
+/**
+ * The image has only the host's shell and its libraries, so the test needs no registry. It uses the node's engine.
+ * A task also needs nftables for its networks, which an idle node may not notice.
+ */
 const TEST_CONTAINER = `export DOCKER_HOST="$(cat /etc/default/skein-* 2>/dev/null | sed -nE '/^#/d; s/.*(--engine-addr[= ]|DOCKER_HOST=)"?([^ "]*).*/\\2/p' | tail -n 1)"
 engine() { timeout 60 docker "$@" || { echo "docker $1 has failed with exit code $?" >&2; return 1; }; }
 clean() { engine rm --force ${TEST_NAME} || true; engine rmi ${TEST_NAME} || true; }
 start() {
+  if nft=$(PATH=$PATH:/usr/sbin command -v nft) && ! why=$($nft list tables 2>&1); then echo "nft does not work: $why" >&2; return 1; fi
   tar -ch /bin/sh $(ldd /bin/sh | grep -o '/[^ ]*') 2>/dev/null | engine import - ${TEST_NAME} &&
     engine run --name ${TEST_NAME} --pull never ${TEST_NAME} /bin/sh -c :
 }
