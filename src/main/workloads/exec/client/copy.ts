@@ -131,7 +131,7 @@ async function addTree(pack: Pack, path: string, name: string, copied: Copied): 
     copied.bytes += content.length;
   } else if (stats.isFile()) {
     const entry = pack.entry({ ...common, type: 'file', size: stats.size });
-    await pipeline(createReadStream(path), entry);
+    await pipeline(createReadStream(path, { highWaterMark: PIECE_BYTES }), entry);
     copied.bytes += stats.size;
   } else if (stats.isSymbolicLink()) {
     const linkname = textOf(await readlink(path, 'buffer'), path);
