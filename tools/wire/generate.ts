@@ -43,7 +43,7 @@ function fileCode(schema: Schema, file: string): string {
   const runtime =
     messages.length === 0
       ? ''
-      : `import { decodeWith, EMPTY_BYTES, ENTRY, encodeWith, plainTime, setEntry, type HostTime, type Init, type Codec, type Reader, type Writer } from '../runtime.ts';\n`;
+      : `import { decodeWith, EMPTY_BYTES, ENTRY, encodeWith, plainTime, remembering, setEntry, type HostTime, type Init, type Codec, type Reader, type Writer } from '../runtime.ts';\n`;
   const used = runtime.replace(/\{ (.*) \}/, (_, list: string) => {
     const keep = list
       .split(', ')

@@ -250,11 +250,12 @@ export function messageCode(_schema: Schema, message: MessageSchema): string {
   const numbers = message.fields.map((f) => f.number).join(', ');
   const knownSet = `const ${known(message)}: ReadonlySet<number> = new Set([${numbers}]);\n`;
   const read = readCode(message);
-  return `${interfaceCode(message)}
-${knownSet}export const ${name}: Codec<${name}> = {
+  const codec = `{
   name: '${fullName}',
 ${createCode(message)}  encode: (message) => encodeWith(${name}.write, message),
   decode: (bytes) => decodeWith('${fullName}', ${name}.read, bytes),
-${writeCode(message)}${read}};
+${writeCode(message)}${read}}`;
+  return `${interfaceCode(message)}
+${knownSet}export const ${name}: Codec<${name}> = ${message.repeats ? `remembering(${codec})` : codec};
 `;
 }

@@ -28,6 +28,7 @@ export type MessageSchema = {
   readonly file: string;
   readonly fields: readonly FieldSchema[];
   readonly proto2: boolean;
+  readonly repeats: boolean;
 };
 
 export type EnumSchema = {
@@ -152,7 +153,8 @@ export function loadSchema(
     const base = { name: nameOf(fullName), fullName, file: files.get(topLevel(fullName)) ?? '' };
     if (object instanceof protobuf.Type) {
       const fields = object.fieldsArray.map(fieldSchema);
-      messages.push({ ...base, fields, proto2: fullName.startsWith('raftpb.') });
+      const repeats = option(object, 'repeats') === true;
+      messages.push({ ...base, fields, proto2: fullName.startsWith('raftpb.'), repeats });
     }
     if (object instanceof protobuf.Enum)
       enums.push({ ...base, values: Object.entries(object.values) });

@@ -208,6 +208,11 @@ export class Writer {
     this.varint(this.length - mark);
   }
 
+  /** A copy of what was written since `mark`. */
+  since(mark: number): Uint8Array {
+    return new Uint8Array(this.#buffer.subarray(this.#start, this.#buffer.length - mark));
+  }
+
   /** The bytes written so far, copied; the writer is empty again. */
   finish(): Uint8Array {
     const out = new Uint8Array(this.length);
@@ -367,6 +372,20 @@ export class Reader {
     return this.#buffer.subarray(at, at + size);
   }
 
+  /** A copy of what was read since the position `from`. */
+  since(from: number): Uint8Array {
+    return new Uint8Array(this.#buffer.subarray(from, this.position));
+  }
+
+  /** Advances to `end` if the bytes up to there equal `expected`. */
+  skipIfEqual(expected: Uint8Array, end: number): boolean {
+    const [buffer, from] = [this.#buffer, this.position];
+    if (end - from !== expected.length) return false;
+    for (let i = 0; i < expected.length; i += 1) if (buffer[from + i] !== expected[i]) return false;
+    this.position = end;
+    return true;
+  }
+
   /** Reads a nested message's length, and returns the offset of its end. */
   nested(outerEnd: number): number {
     const size = this.varint();
@@ -426,6 +445,29 @@ export function setEntry<V>(map: Record<string, V>, key: string, value: V): void
   } else {
     map[key] = value;
   }
+}
+
+/** Writes or reads a message only if it differs from the previous one. Equal ones are read as the same object. */
+export function remembering<T>(codec: Codec<T>): Codec<T> {
+  type Last = { readonly message: T; readonly bytes: Uint8Array } | undefined;
+  // Apart, because bytes that were read may contain unknown fields.
+  let written: Last;
+  let read: Last;
+  return {
+    ...codec,
+    write(writer, message) {
+      if (written?.message === message) return writer.raw(written.bytes);
+      const mark = writer.length;
+      codec.write(writer, message);
+      written = { message, bytes: writer.since(mark) };
+    },
+    read(reader, end) {
+      const from = reader.position;
+      if (read === undefined || !reader.skipIfEqual(read.bytes, end))
+        read = { message: codec.read(reader, end), bytes: reader.since(from) };
+      return read.message;
+    },
+  };
 }
 
 const scratch = new Writer();

@@ -20,7 +20,7 @@ export type LogReaderOptions = {
   readonly signal: AbortSignal;
   /** Called when no manager has sent logs for some seconds. */
   readonly onOutage: (text: string) => void;
-  /** Runs before a line is delivered. If it fails because the manager is gone, the line is read again. */
+  /** Runs before a task's consecutive lines are delivered. If it fails because the manager is gone, they are read again. */
   readonly before: (message: LogMessage) => Promise<void>;
 };
 
@@ -83,7 +83,8 @@ export class LogReader implements AsyncIterable<LogMessage> {
     for await (const { messages } of this.#logs.SubscribeLogs(request, { signal })) {
       this.#outage.over();
       // For all of them first: if one fails, none may count as received.
-      for (const message of messages) await before(message);
+      for (const [at, message] of messages.entries())
+        if (message.context.taskId !== messages[at - 1]?.context.taskId) await before(message);
       const nowMs = this.#clock.nowMs();
       const fresh = messages.filter((message) => this.#received.take(message, nowMs));
       if (fresh.length > 0) yield fresh;

@@ -56,13 +56,19 @@ export class PrintedLines implements HeldLines<Line, Piece> {
       indexes.sort((a, b) => seconds[a]! - seconds[b]! || nanos[a]! - nanos[b]!);
     let parts: Buffer[] = [];
     let length = 0;
+    let from: number | undefined;
     for (const [at, index] of indexes.entries()) {
       const isStderr = this.#isStderr[index]!;
-      const part = this.#text.subarray(offsets[index], offsets[index + 1]);
-      parts.push(part);
-      length += part.length;
       const next = indexes[at + 1];
-      if (length < PIECE_BYTES && next !== undefined && this.#isStderr[next] === isStderr) continue;
+      from ??= offsets[index];
+      length += offsets[index + 1]! - offsets[index]!;
+      const goesOn =
+        length < PIECE_BYTES && next !== undefined && this.#isStderr[next] === isStderr;
+      // Lines that are in order already are copied together.
+      if (goesOn && next === index + 1) continue;
+      parts.push(this.#text.subarray(from, offsets[index + 1]));
+      from = undefined;
+      if (goesOn) continue;
       yield { isStderr, bytes: Buffer.concat(parts, length) };
       parts = [];
       length = 0;

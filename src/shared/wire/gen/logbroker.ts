@@ -3,6 +3,7 @@ import {
   decodeWith,
   EMPTY_BYTES,
   encodeWith,
+  remembering,
   type Init,
   type Codec,
   type Reader,
@@ -166,7 +167,7 @@ export type LogContext = {
 };
 
 const KNOWN_LogContext: ReadonlySet<number> = new Set([1, 2, 3]);
-export const LogContext: Codec<LogContext> = {
+export const LogContext: Codec<LogContext> = remembering({
   name: 'docker.swarmkit.v1.LogContext',
   create(init: Init<LogContext> = {}): LogContext {
     return {
@@ -217,7 +218,7 @@ export const LogContext: Codec<LogContext> = {
       taskId: _taskId,
     };
   },
-};
+});
 
 export type LogAttr = {
   readonly key: string;
