@@ -1,4 +1,5 @@
 /** The services and networks that benchmarks create, the same for every manager. */
+import { LABELS } from '../../src/shared/model/labels/table.ts';
 import { COMPOSE_DEFAULTS, DEFAULTS_LABEL } from '../../src/shared/model/compose-defaults.ts';
 import { STACK_LABEL } from '../../src/shared/model/stack-names.ts';
 import { IMAGE_LABEL } from '../../src/shared/stack/labels.ts';
@@ -38,7 +39,8 @@ export const INGRESS = NetworkSpec.create({
 });
 export const STACK_NETWORK = NetworkSpec.create({
   annotations: { name: `${STACK}_default`, labels: IN_STACK },
-  driverConfig: { name: 'overlay' },
+  // The workers' addresses count as public, so they could not join beside a plain network that has not opted out.
+  driverConfig: { name: 'overlay', options: { [LABELS.unencrypted.key]: 'true' } },
   ipam: { configs: [{ subnet: '10.128.0.0/14' }] },
 });
 
