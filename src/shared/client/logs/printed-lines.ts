@@ -62,13 +62,13 @@ export class PrintedLines implements HeldLines<Line, Piece> {
       const next = indexes[at + 1];
       from ??= offsets[index];
       length += offsets[index + 1]! - offsets[index]!;
-      const goesOn =
+      const continues =
         length < PIECE_BYTES && next !== undefined && this.#isStderr[next] === isStderr;
       // Lines that are in order already are copied together.
-      if (goesOn && next === index + 1) continue;
+      if (continues && next === index + 1) continue;
       parts.push(this.#text.subarray(from, offsets[index + 1]));
       from = undefined;
-      if (goesOn) continue;
+      if (continues) continue;
       yield { isStderr, bytes: Buffer.concat(parts, length) };
       parts = [];
       length = 0;
