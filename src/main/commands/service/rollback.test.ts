@@ -6,6 +6,7 @@ import { FakeTerminal } from '../../cli/testing/control-socket.ts';
 import { fails, run, socket, useCluster } from '../testing/typed.ts';
 
 const stored = () => socket.store.view((view) => view.services.byName('full')) ?? assert.fail();
+const database = () => socket.store.view((view) => view.services.byName('db'))?.spec;
 
 describe('rollbacks and stalled updates', () => {
   useCluster();
@@ -38,7 +39,6 @@ describe('rollbacks and stalled updates', () => {
   });
 
   test('[CHG21] a script needs --yes for a rollback that is a dangerous change', async () => {
-    const database = () => socket.store.view((view) => view.services.byName('db'))?.spec;
     const mount = ['--mount', 'source=pg,target=/pg'];
     await run('service:create', ['-d', '--name', 'db', ...mount, 'postgres:15']);
     await run('service:update', ['-d', '--image', 'postgres:16', 'db']);

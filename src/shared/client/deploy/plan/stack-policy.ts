@@ -91,14 +91,16 @@ function* missedFiles({ desired }: Draft): Iterable<string> {
   }
 }
 
+const omitted = (
+  policy: StackPolicy | undefined,
+  spec: ServiceSpec,
+  files: readonly KeptFile[],
+): readonly string[] => [...omittedPaths(policy, spec), ...omittedFiles(policy, spec, files)];
+
 /** A gap that the stack already has is a problem instead, so that the stack still deploys (VAPI85). */
 export function refuseOmissions(draft: Draft): void {
   const { desired, current } = draft;
   const policy = desired.stackPolicy ?? (desired.selection && current.stackPolicy);
-  const omitted = (of: StackPolicy | undefined, spec: ServiceSpec, files: readonly KeptFile[]) => [
-    ...omittedPaths(of, spec),
-    ...omittedFiles(of, spec, files),
-  ];
   const known = new Set(
     draft
       .owned(current.services)
