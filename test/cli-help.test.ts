@@ -97,7 +97,7 @@ describe('help', () => {
   test('service update has no parser defaults, which would overwrite stored settings', () => {
     const { flags } = commands.find(({ name }) => name === 'service update') ?? assert.fail();
     const names = flags.filter(([, flag]) => flag.default !== undefined).map(([name]) => name);
-    assert.deepEqual(names, ['socket', 'timeout']);
+    assert.deepEqual(names, ['socket', 'timeout', 'yes']);
   });
 
   test('the main commands have examples', () => {

@@ -130,7 +130,7 @@ const create = (name: string): Omit<Change, 'outcomes'> => ({
 });
 
 const verb = (name: 'stop' | 'restart' | 'rollback'): Omit<Change, 'outcomes'> => ({
-  command: () => [`service:${name}`, '-d', service],
+  command: () => [`service:${name}`, '-d', ...(name === 'rollback' ? ['--yes'] : []), service],
   action: { verb: name, service },
   call: {
     stop: library.stopService,
