@@ -12,6 +12,7 @@ import { withContainer } from '../../../src/shared/spec/edit.ts';
 import { ReportMountsRequest } from '../../../src/shared/wire/gen/mounts.ts';
 import type { ApiToken } from '../../../src/shared/wire/gen/tokens.ts';
 import { NodeDescription } from '../../../src/shared/wire/gen/types.ts';
+import { RUNS_LONG } from '../../support/long.ts';
 import { api, imageOf, Shop, stackWith, web } from './shop.ts';
 
 const ROLLS_BACK = { deploy: { update_config: { failure_action: 'rollback' } } };
@@ -59,7 +60,7 @@ async function downgraded(shop: Shop, service = 'shop_db'): Promise<string[]> {
 
 for (const [where, open, dbOf] of [
   ['a named volume', () => Shop.open({ db: db('1') }), db],
-  ["its image's volume", withImageVolume, inImageVolume],
+  ...(RUNS_LONG ? ([["its image's volume", withImageVolume, inImageVolume]] as const) : []),
 ] as const) {
   const failing = { db: dbOf('2'), api: api('crash') };
 
