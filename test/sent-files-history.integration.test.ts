@@ -8,7 +8,8 @@ import { type Checkout, type Files, openSentLab } from './support/sent-lab.ts';
 
 const SOURCE = ['index.html', 'settings.json', 'lib/a.js', 'lib/deep/b.js'];
 const IGNORED = ['data/orders.json', 'data/old/1', 'uploads/1.jpg', 'uploads/2.jpg', 'app.log'];
-const BUILT = ['dist/app.js', 'dist/vendor.js'];
+/** No container writes these. The last one lies beside a file that containers write. */
+const BUILT = ['dist/app.js', 'dist/vendor.js', 'build.log'];
 const GITIGNORE = 'data/\ndist/\n*.log\nuploads/*\n!.gitkeep\n';
 
 const on = (verb: string, objects: readonly string[]) =>
@@ -18,6 +19,8 @@ const STEP = fc.oneof(
   { weight: 4, arbitrary: on('edit', SOURCE) },
   { weight: 1, arbitrary: on('remove', SOURCE) },
   { weight: 3, arbitrary: on('run locally', [...IGNORED, ...BUILT]) },
+  { weight: 2, arbitrary: on('run locally', ['build.log']) },
+  { weight: 2, arbitrary: on('write', ['app.log']) },
   { weight: 1, arbitrary: on('clean', ['data', 'dist', 'app.log']) },
   { weight: 2, arbitrary: on('download', [...SOURCE, ...IGNORED]) },
   { weight: 4, arbitrary: on('write', [...SOURCE, ...IGNORED]) },
@@ -60,7 +63,8 @@ async function live(t: TestContext, steps: readonly (readonly [string, string])[
       if (!SOURCE.includes(path)) {
         const isUndone = !isDeploy && !(path in results.at(-2)!) && !productions.has(topOf(path));
         if (old !== undefined) assert.equal(now === undefined, isUndone, `deletion: ${why}`);
-        if (isDeploy && path in source && !productions.has(topOf(path)))
+        const isHeldBack = dangers.some((each) => /do not get/.test(each) && each.includes(path));
+        if (isDeploy && path in source && !productions.has(topOf(path)) && !isHeldBack)
           assert.equal(now, source[path], why);
       } else if (now !== source[path]) {
         const stays =

@@ -155,9 +155,9 @@ test("[REM27] a new ignored file is held back beside a container's ignored file"
   await clone().deploy();
   const following = { 'sent.yaml': '2', 'dist/a': '2', 'lib/new.yaml': '2', 'lib/a': '2' };
   laptop.write({ ...following, 'test.yaml': 'test' });
-  const { text } = await laptop.deploy();
+  const { text, dangers } = await laptop.deploy();
   assert.match(text, /hold back.*: \.\/app\/test\.yaml\n/);
-  assert.match(text, /do not get \.\/app\/test\.yaml.*git add --force/);
+  assert.match(dangers.join(), /do not get \.\/app\/test\.yaml.*git add --force/);
   assert.equal((await laptop.deploy()).isChanged, false);
   assert.deepEqual(volume.files(), { ...written, ...following });
 });
@@ -307,8 +307,9 @@ test('[REM28] [CHG15] a change that no node can check is dangerous, and new igno
   laptop.commit();
   await laptop.deploy();
   state.isNodeDown = true;
-  laptop.write({ 'data/test': '1' });
   assert.deepEqual((await laptop.deploy()).dangers, []);
+  laptop.write({ 'data/test': '1' });
+  assert.match((await laptop.deploy()).dangers.join(), /do not get .*\.\/app\/data: cannot check/);
   laptop.write({ a: '2' });
   assert.match((await laptop.deploy()).dangers.join(), /cannot check .* on n1, the node is not/);
   assert.deepEqual(volume.files(), { a: '2' });

@@ -119,13 +119,26 @@ test('[REM30] [BIND31] an ignored file follows the project until a container has
   await reportWrite();
   assert.deepEqual(homes(), [['a', true]]);
   const before = service();
-  for (const files of [
-    { '.gitignore': 'f', f: '{}' },
-    { '.gitignore': 'f', f: SQLITE.padEnd(600_000) },
-    { '.gitignore': 'f' },
-    { f: 'without Git' },
-  ]) {
+  for (const files of [{ '.gitignore': 'f', f: 'two' }, { '.gitignore': 'f' }, { f: 'two' }]) {
     assert.match(await checkout(files).deploy(), /held back/);
+    assert.deepEqual(service(), before);
+  }
+  for (const files of [
+    { '.gitignore': 'f', f: 'edited' },
+    { '.gitignore': 'f', f: '' },
+    { '.gitignore': 'f', f: 'large'.padEnd(600_000) },
+    { f: 'without Git' },
+  ])
+    await assert.rejects(checkout(files).deploy(), /has a dangerous change/);
+});
+
+test('[REM30] what a local run has written to an ignored state file is no change to deploy', async (t) => {
+  const { checkout, service, reportWrite } = await open(t);
+  await checkout({ '.gitignore': 'f', f: '' }).deploy();
+  await reportWrite();
+  const before = service();
+  for (const f of ['{}', '{"test":1}', SQLITE.padEnd(600_000)]) {
+    assert.match(await checkout({ '.gitignore': 'f', f }).deploy(), /held back/);
     assert.deepEqual(service(), before);
   }
 });
@@ -161,7 +174,7 @@ test('[REM30] [REM31] a file that an older version has sent is protected, and no
   const before = service();
   assert.match(await checkout({ f: 'one' }).deploy(), /^nothing to change/);
   await reportWrite();
-  assert.match(await checkout({ '.gitignore': 'f', f: 'two' }).deploy(), /held back/);
+  assert.match(await checkout({ '.gitignore': 'f', f: 'one' }).deploy(), /held back/);
   assert.deepEqual([service(), homes()], [before, [['a', true]]]);
 });
 

@@ -1,5 +1,5 @@
 /** Decides which files of a directory go into its volume: the source always, and an ignored path until it is production's (REM17). */
-import { type Finding, warning } from '../../../shared/client/consequences/facts.ts';
+import type { Finding } from '../../../shared/client/consequences/facts.ts';
 import {
   leftoverDetails,
   pathsIn,
@@ -18,6 +18,7 @@ import {
 import type { SentChanges } from '../../../shared/wire/gen/consequences.ts';
 import type { BindSource } from './bind-sources.ts';
 import { GitIgnores } from './git-ignores.ts';
+import { heldBackDanger, MOVE_DATA } from './held-back.ts';
 import { incompleteCheckout } from './incomplete-checkout.ts';
 import { needsAnyUser } from './local-access.ts';
 import { type LocalArchives, type SentArchive, sendText } from './local-archives.ts';
@@ -119,23 +120,24 @@ function staleDangers(tree: LocalTree, changes: readonly SentChanges[]): readonl
     .filter(([path, digest]) => tree.differsAt(path, digest))
     .map(([path]) => tree.shown(path));
   if (stale.length === 0) return [];
-  const text =
-    `the services do not get your changes to ${pathsText(stale)}, because containers have written to that ignored directory. ` +
+  const what =
+    `your changes to ${pathsText(stale)}, because containers have written to that ignored directory. ` +
     'If it is a build, mount it by itself with ":ro", and a volume at the path in it that they write to. ' +
-    'If it is data, move your copy out of the project';
-  return [warning('held-back', tree.source.uses[0]?.service ?? '', '', text)];
+    MOVE_DATA;
+  return [heldBackDanger(tree.source, what)];
 }
 
-function heldWarnings(tree: LocalTree, paths: readonly string[]): readonly string[] {
+function newFileDangers(tree: LocalTree, paths: readonly string[]): readonly Finding[] {
   if (paths.length === 0) return [];
-  return [
-    `the services do not get ${listed(tree, paths)}, because containers have written other ignored files in that directory. ` +
-      'If the release needs such a file, run "git add --force" on it, or build into a directory of its own',
-  ];
+  const what =
+    `${listed(tree, paths)}, because containers have written other ignored files in that directory. ` +
+    'If the release needs such a file, run "git add --force" on it, or build into a directory of its own. ' +
+    MOVE_DATA;
+  return [heldBackDanger(tree.source, what)];
 }
 
 /**
- * Returns the warnings about the paths that are left out.
+ * Returns the dangers of the paths that are left out.
  * @param failure why a node has not said what it holds back
  * @param mayWait whether an ignored path can be left out if it cannot be sent
  */
@@ -144,7 +146,7 @@ function addIgnored(
   held: ReadonlySet<string>,
   failure: string | undefined,
   mayWait: (ignoredPath: string) => boolean,
-): string[] {
+): Finding[] {
   const waiting = new Map<string, string[]>();
   for (const path of tree.ignored.keys().filter((each) => !held.has(each))) {
     try {
@@ -156,9 +158,11 @@ function addIgnored(
       waiting.getOrInsert(error.message, []).push(path);
     }
   }
-  return Array.from(
-    waiting,
-    ([cause, paths]) => `the ignored files of ${listed(tree, paths)} are not sent: ${cause}`,
+  return Array.from(waiting, ([cause, paths]) =>
+    heldBackDanger(
+      tree.source,
+      `the ignored files of ${listed(tree, paths)}: ${cause}. ${MOVE_DATA}`,
+    ),
   );
 }
 
@@ -185,10 +189,12 @@ async function planContent(
   const found = git && (await stored.preview(source, sourceOutlineOf(tree), [...ignored]));
   const heldNew = await heldNewFiles(tree, git, deployed, found?.changes ?? []);
   const held = new Set([...pathsIn(found?.changes ?? [], 'heldBack'), ...heldNew]);
-  const warnings = addIgnored(tree, held, found?.failures[0], mayWait);
+  const unsent = [
+    ...addIgnored(tree, held, found?.failures[0], mayWait),
+    ...newFileDangers(tree, heldNew),
+    ...staleDangers(tree, found?.changes ?? []),
+  ];
   const { entries } = tree;
-  warnings.push(...heldWarnings(tree, heldNew));
-  const stale = staleDangers(tree, found?.changes ?? []);
   const isKey = (path: string): boolean => source.withheld?.has(path) === true;
   const deletedOnNodes = pathsIn(found?.changes ?? [], 'deleted');
   const spared = await sparedPaths(tree, git, deployed, deletedOnNodes);
@@ -210,9 +216,8 @@ async function planContent(
       ? ['its empty directories are sent with its first file']
       : []),
   ];
-  if (archive === undefined || preview === undefined)
-    return { omissions, warnings, dangers: stale };
-  warnings.push(...rotationWarnings(source, stored, pathsIn(preview.changes, 'deleted')));
+  if (archive === undefined || preview === undefined) return { omissions, dangers: unsent };
+  const warnings = rotationWarnings(source, stored, pathsIn(preview.changes, 'deleted'));
   const sent = new Set(entries.flatMap(({ ignoredAs }) => ignoredAs ?? [])).difference(held);
   const leftovers = [...pathsIn(preview.changes, 'leftovers'), ...spared].filter((path) =>
     isBelowAny(path, sent),
@@ -232,7 +237,7 @@ async function planContent(
   const { name, uses } = source;
   const directory = { name, service: uses[0]?.service ?? '', volume: stored.volumeOf(source) };
   const changes = preview.changes.map((each) => withoutKeys(each, isKey));
-  const dangers = stale.concat(
+  const dangers = unsent.concat(
     sentFileDangers({ ...directory, lacksGit: git === undefined }, { ...preview, changes }),
     git ? await incompleteCheckout(source, git, pathsIn(changes, 'deleted')) : [],
   );
@@ -267,6 +272,10 @@ export async function contentOf(
     return await planContent(source, { stored, archives, git, kind }, mayWait);
   } catch (error) {
     if (!(error instanceof Unsendable) || wasSent || !exists) throw error;
-    return { warnings: [`the files in ${source.name} are not sent: ${error.message}`] };
+    return {
+      dangers: [
+        heldBackDanger(source, `the files in ${source.name}: ${error.message}. ${MOVE_DATA}`),
+      ],
+    };
   }
 }

@@ -182,7 +182,10 @@ class Binds {
       if (single === undefined) await this.#decideDirectory(source, kind);
       else if (isRemote && this.#keepsData(source)) {
         this.#send(source, 'file', single);
-        this.dangers.push(...(await hiddenFileDangers(source, all, this.#stored)));
+        this.dangers.push(
+          ...single.dangers,
+          ...(await hiddenFileDangers(source, all, this.#stored)),
+        );
       }
       const { uses } = source;
       const isUnused = (path: string): boolean => isPlaceholder(path) || isLeftOut(source, path);

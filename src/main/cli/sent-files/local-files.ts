@@ -5,7 +5,7 @@ import { codeOf, whyOf } from '../../../shared/kit/why.ts';
 import type { BindSource } from './bind-sources.ts';
 
 /** A file is stored as one secret and mounted by itself. The first two limits are for a whole stack. More goes into archives. */
-const LIMITS = { entries: 250, totalBytes: 2 * 2 ** 20, fileBytes: 511_999 } as const;
+export const LIMITS = { entries: 250, totalBytes: 2 * 2 ** 20, fileBytes: 511_999 } as const;
 
 /** They keep an empty directory in Git, or the Finder leaves them behind. */
 const PLACEHOLDERS = new Set(['.gitkeep', '.keep', '.gitignore', '.DS_Store']);

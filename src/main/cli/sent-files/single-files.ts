@@ -1,5 +1,5 @@
 /** Decides which version of a file that is mounted by itself the services get, and with which mode and owner (MNG52, REM30 to REM32). */
-import { closeSync, openSync, readSync, type Stats, statSync } from 'node:fs';
+import { closeSync, openSync, readFileSync, readSync, type Stats, statSync } from 'node:fs';
 import { posix } from 'node:path';
 import {
   isInWalMode,
@@ -7,15 +7,17 @@ import {
   SQLITE,
   WRITE_VERSION_AT,
 } from '../../../shared/model/data/sqlite.ts';
-import { fileName, holds } from '../../../shared/client/deploy/versions.ts';
+import type { Finding } from '../../../shared/client/consequences/facts.ts';
+import { DIGEST_LABEL, fileName, holds } from '../../../shared/client/deploy/versions.ts';
 import { skeinCommand } from '../../../shared/client/diagnosis/diagnosis.ts';
 import { ANY_OWNER, IGNORED_LABEL, OWNER_LABEL } from '../../../shared/model/data/mount-labels.ts';
 import type { DesiredPayload } from '../../../shared/stack/cluster-file.ts';
 import type { MountOptions } from '../../../shared/stack/compose/mount-options.ts';
 import { type BindSource, isWriter, projectOf } from './bind-sources.ts';
 import { GitIgnores } from './git-ignores.ts';
+import { heldBackDanger, MOVE_DATA } from './held-back.ts';
 import type { SentArchive } from './local-archives.ts';
-import { type LocalEntry, reading } from './local-files.ts';
+import { LIMITS, type LocalEntry, reading } from './local-files.ts';
 import type { StoredBinds } from './stored-binds.ts';
 import type { StoredFile } from './stored-files.ts';
 import { shellQuote } from '../../../shared/kit/shell-quote.ts';
@@ -133,6 +135,24 @@ export class SingleFile {
     if (isWritten) return 'a container has written to it';
     const mayBeWritten = isState && this.#stats.isFile() && reading(name, () => usesWal(path));
     return mayBeWritten ? 'a container may have written to this database' : undefined;
+  }
+
+  /**
+   * For an edit that is held back. Local runs change a state file, and a caller who may not see the digest cannot compare.
+   * @throws Unsendable
+   */
+  get dangers(): readonly Finding[] {
+    const { name, path } = this.#source;
+    const [stats, stored] = [this.#stats, this.#stored];
+    if (this.held === undefined || stats === undefined || stored?.isState !== false) return [];
+    const { labels } = stored.secret.spec.annotations;
+    if (!Object.hasOwn(labels, DIGEST_LABEL)) return [];
+    const mayBeSame = stats.isFile() && stats.size <= LIMITS.fileBytes;
+    if (mayBeSame && reading(name, () => holds(labels, readFileSync(path)))) return [];
+    const what =
+      `your changes to ${name}, because Git ignores it and a container has written to it. ` +
+      `To send yours, give it a new name. ${MOVE_DATA}`;
+    return [heldBackDanger(this.#source, what)];
   }
 
   /** The plan's lines about a file that is sent. */
