@@ -1,6 +1,6 @@
 /** Runs Git. A repository that Git cannot read is an error, because a deploy's checks depend on its answers (REM33). */
 import { existsSync, realpathSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { run, RunError } from '../../shared/host/run.ts';
 import { CommandError } from './command-error.ts';
 
@@ -65,3 +65,9 @@ export async function askGit(
 export const listFromGit = async (
   ...question: Parameters<typeof askGit>
 ): Promise<readonly string[]> => (await askGit(...question))?.split('\0').slice(0, -1) ?? [];
+
+/** False outside a repository. @throws CommandError */
+export async function isTracked(file: string): Promise<boolean> {
+  const question = ['--literal-pathspecs', 'ls-files', '-z', '--', basename(file)];
+  return (await listFromGit(dirname(file), question)).length > 0;
+}

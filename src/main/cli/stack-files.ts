@@ -13,6 +13,7 @@ import {
 } from '../../shared/stack/outside.ts';
 import { noteLines, problemLines } from '../../shared/stack/problems.ts';
 import { printFileNotes } from './deploy/brief-plan.ts';
+import { refuseInheritedFiles } from './key-files/preview-files.ts';
 import { CommandError } from './command-error.ts';
 import type { Terminal } from './terminal/terminal.ts';
 import { type ProjectFlags, projectFlags } from './project.ts';
@@ -107,6 +108,7 @@ export async function desiredStack(
     },
   );
   const { desired, outside } = result;
+  await refuseInheritedFiles(files, outside);
   if (fetched !== undefined) requireComparable(desired, fetched.stored);
   const notes = problemLines(desired.notes);
   if (flags.strict && notes.length > 0) {

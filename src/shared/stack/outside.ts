@@ -88,6 +88,8 @@ export class Outside {
   readonly relativeBinds = new Map<string, string>();
   /** The same for sources that start with `$PWD`. */
   readonly pwdBinds = new Map<string, string>();
+  /** The absolute path of each file that was read, and where it is named. */
+  readonly filesRead: { readonly path: string; readonly place: SourcePosition }[] = [];
   #usedPwd: string | undefined;
   /** Set if they replace `.env`. */
   #stored: StoredVariables | undefined;
@@ -291,6 +293,7 @@ export class Outside {
       throw new ConfigError([{ ...place, text: `cannot read "${name}": ${FILE_TOO_LARGE}` }]);
     }
     this.budget.spend(place, { text: bytes.length });
+    this.filesRead.push({ path: this.pathOf(name), place });
     return bytes;
   }
 

@@ -11,7 +11,7 @@ import type { Tree } from '../../../shared/stack/source/tree.ts';
 import { treeOf } from '../../../shared/stack/source/yaml.ts';
 import { reference } from '../cluster-file/secrets.ts';
 import { CommandError, reading } from '../command-error.ts';
-import { listFromGit } from '../git.ts';
+import { isTracked, listFromGit } from '../git.ts';
 
 export type KeyFile = {
   /** Without symbolic links. The file may be missing, as in a fresh clone. */
@@ -108,8 +108,7 @@ async function mayHaveSecrets(path: string): Promise<boolean> {
   // A Python environment may be called `.env`, and Compose's own settings are no secrets.
   const text = new TextDecoder().decode(contentIfFile(path));
   if ([...rawVariablesOf(text, () => undefined).keys()].every(isComposeSetting)) return false;
-  const tracked = ['--literal-pathspecs', 'ls-files', '-z', '--', basename(path)];
-  return (await listFromGit(dirname(path), tracked)).length === 0;
+  return !(await isTracked(path));
 }
 
 /** The `.env` that stored variables replace, and the env files of the project's other stacks. */

@@ -1,5 +1,6 @@
 /** `x-skein.stacks`: one project's directory, and several stacks. */
 import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
 import { mkdir, rm, symlink, writeFile } from 'node:fs/promises';
 import { basename, dirname } from 'node:path';
 import { test, type TestContext } from 'node:test';
@@ -469,6 +470,31 @@ test('[MNG239] a preview never reads .env', async (t) => {
   );
   await assert.rejects(config(), /is invalid/);
   await assert.rejects(run('stack:diff', ['shop-pr-1']), /it is not this stack's env_file/);
+});
+
+test("[MNG260] a preview inherits no file that may have production's secrets", async (t) => {
+  const { run, write } = await enter(t);
+  const diff = (stack: string) => run('stack:diff', [stack, '--resolve-image=never']);
+  const project = composeFile({
+    stacks: '{ shop: {}, shop-pr-*: { files: [preview.yaml], env_file: staging.env } }',
+    db: 'image: db, env_file: [public.env, db.env], secrets: [key]',
+    more: 'secrets: { key: { file: key.txt } }',
+  });
+  await write('compose.yaml', project);
+  await write('preview.yaml', 'services: {}');
+  for (const name of ['public.env', 'db.env', 'key.txt']) await write(name, 'A=1');
+  for (const words of [['init'], ['add', 'public.env']])
+    execFileSync('git', words, { stdio: 'pipe' });
+  await diff('shop');
+  await assert.rejects(
+    diff('shop-pr-1'),
+    /cannot give (db.env, key.txt|key.txt, db.env) to the preview/,
+  );
+  const own = 'services: { db: { env_file: !override [public.env, db.env] } }';
+  await write('preview.yaml', own);
+  await assert.rejects(diff('shop-pr-1'), /cannot give key.txt to the preview/);
+  await write('preview.yaml', `${own}\nsecrets: { key: { file: key.txt } }`);
+  await diff('shop-pr-1');
 });
 
 const offered = async (...words: string[]) =>
