@@ -1,6 +1,7 @@
 /** What the rollback of `--atomic` leaves out: upgrades, and services that had finished (RLS130, RLS170). */
 import { jobTest } from '../../../model/services/releases.ts';
 import {
+  blamesOthers,
   choosesRollback,
   imageOf,
   keptText,
@@ -77,6 +78,7 @@ export async function keptByAtomic(
     ),
     now,
     await readReports(cluster),
+    failure.check ? blamesOthers(failure.check, byName(now)) : () => false,
   );
   const blocking = upgrades.find((each) => each.hasFailed || !hasOnlyNewImage(each, networkIds));
   if (blocking !== undefined) return { cause: keptText(nameOf(blocking)) };
