@@ -367,6 +367,22 @@ test('[BIND12] [BIND13] [BIND14] a changed file draws its task back, and is not 
   assert.match((await problems())[0]!.reason, /lacks the changes to \.\/a\.conf/);
 });
 
+test('[BIND13] a removal says that a changed file stays, unless the removal of the data follows', async () => {
+  await using lab = await open();
+  const { id } = await lab.deploy(specOf('web', [], { file: ['rw:./a.conf', 'v1'] }));
+  await lab.start(id);
+  await lab.changeFile(id);
+  const context = { store: lab.cluster.store, reports: NO_REPORTS };
+  const calls = new Calls('Consequences', [consequencesService(context)]);
+  const textOf = async (deletesVolumes: boolean): Promise<string> => {
+    const actions = [{ service: 'web', verb: 'remove', deletesVolumes }];
+    const { consequences } = await calls.ask('operator', 'ListConsequences', { actions });
+    return consequences.map(({ text }) => text).join();
+  };
+  assert.match(await textOf(false), /The changed file stays at /);
+  assert.equal(await textOf(true), '');
+});
+
 test('[BIND30] the tasks of a state file share a node, and wait for it once they have written', async () => {
   await using lab = await open();
   const file = ['rw,state:./acme.json', 'v1'] as const;
