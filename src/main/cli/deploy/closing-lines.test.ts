@@ -64,7 +64,11 @@ describe('[RLS180] the closing lines of a failed deploy', () => {
       [now, release],
       ['Now: shop.test FAILS with status 500', 'Release 2 has failed, and is still live'],
     );
-    assert.match(next, /^Next: go back with "skein stack rollback shop 1"\. .* safe unless /);
+    assert.equal(
+      next,
+      'Next: deploy a fix; only if the old code works on the current data, go back with "skein stack rollback shop 1"',
+    );
+    assert.equal(linesOf({ ...LIVE, own: { current: true, jobs: ['migrate'] } })[2], next);
   });
 
   test('a first deploy, also one whose migration has kept the site from being created', () => {

@@ -105,7 +105,7 @@ function wayOutText(stack: string, way: WayOut, mayHaveChangedData: boolean): st
   const who = way.needsAdmin === true ? 'have an admin go back' : 'go back';
   const back = `${who} with "${skeinCommand('stack', 'rollback', ...words)}"`;
   return mayHaveChangedData
-    ? `${back}. That keeps the data, and is safe unless this release has changed its schema or format; if it has, deploy a fix instead`
+    ? `deploy a fix; only if the old code works on the current data, ${back}`
     : `${back}, or deploy a fix`;
 }
 

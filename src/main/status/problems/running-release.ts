@@ -6,13 +6,15 @@ import { digestsOf } from '../../workloads/releases/snapshot.ts';
 import { releasesOf } from '../../workloads/releases/stored.ts';
 
 /**
- * The end of a reason. Empty if the stack runs no release, a rollback, or its first successful release.
+ * The end of a reason. Empty if the stack runs no release, a rollback, or its first successful release, or if
+ * the way back has failed since.
  *
  * @param changed a service that the release must have changed
  */
 export function releaseAdvice(view: View, stack: string | undefined, changed?: string): string {
   if (stack === undefined) return '';
-  const all = releasesOf(view, stack).filter(({ release }) => !release.undone);
+  const history = releasesOf(view, stack);
+  const all = history.filter(({ release }) => !release.undone);
   const { unscaledDigest } = digestsOf(view, stack);
   const running = all.find(
     (each) => each.unscaledDigest === unscaledDigest && each.release.changed.length > 0,
@@ -25,6 +27,13 @@ export function releaseAdvice(view: View, stack: string | undefined, changed?: s
       release.number < number && isSuccessful(release) && digest !== running.digest,
   );
   if (good === undefined) return '';
+  const hasFailed = history.some(
+    ({ release }) =>
+      release.number > number &&
+      release.restores === good.release.number &&
+      release.outcome === 'failed',
+  );
+  if (hasFailed) return '';
   const command = skeinCommand('stack', 'rollback', stack, String(good.release.number));
   const limit = jobs.length > 0 ? ', but does not undo its migration' : '';
   return `; release ${number} is running, and "${command}" goes back${limit}`;
