@@ -160,8 +160,9 @@ export function redacted({ name }: Codec<unknown>, message: unknown): unknown {
 }
 
 /** Searches every text, because problems, events, releases and other tasks all quote a task's error. */
-export function withoutOutputs(value: unknown): unknown {
-  if (typeof value === 'string') return withoutOutput(value);
-  if (Array.isArray(value)) return value.map(withoutOutputs);
-  return value instanceof Uint8Array ? value : mapValues(value, withoutOutputs);
+export function withoutQuotes(value: unknown, quote: RegExp): unknown {
+  if (typeof value === 'string') return withoutOutput(value, quote);
+  const inner: Redact = (each) => withoutQuotes(each, quote);
+  if (Array.isArray(value)) return value.map(inner);
+  return value instanceof Uint8Array ? value : mapValues(value, inner);
 }

@@ -114,6 +114,23 @@ test('[TOK35] the output of a check needs the permission logs', async () => {
   assert.deepEqual(seen, [`${error} (details hidden)`, reason, reason, reason]);
 });
 
+test('[TOK35] a command that could not start is hidden from the roles that see no commands', async () => {
+  const error = 'starting container failed: exec';
+  const reason = `${error}: "redis-server --requirepass password": executable file not found`;
+  const next: TokenGateOptions['next'] = ({ write }) =>
+    write(ProblemList.encode(ProblemList.create({ problems: [{ reason }] })));
+  const roles = [['viewer'], ['viewer', 'logs'], ['operator'], ['deployer'], ['admin']];
+  const seen: unknown[] = [];
+  for (const [role = '', ...allow] of roles) {
+    const { call } = await gateFor(role, { next }, allow);
+    await call(SERVICES.Problems.WatchProblems, async (bytes) => {
+      seen.push(ProblemList.decode(bytes).problems[0]?.reason);
+    });
+  }
+  const hidden = `${error} (details hidden)`;
+  assert.deepEqual(seen, [hidden, hidden, hidden, reason, reason]);
+});
+
 test('[TOK5] a response that is ready after the removal is not sent', async () => {
   const gate = await gateFor('viewer', {
     next: async ({ write }): Promise<void> => {

@@ -6,9 +6,9 @@ import {
   HIDDEN,
   HIDDEN_FROM_DEPLOYERS,
   redactorOf,
-  withoutOutputs,
+  withoutQuotes,
 } from '../../../shared/client/redact.ts';
-import { quotesOutput } from '../../../shared/model/tasks/task-cause.ts';
+import { QUOTED_COMMAND, QUOTED_OUTPUT } from '../../../shared/model/tasks/task-cause.ts';
 import { type Access, grants, isExpired } from '../../../shared/model/tokens.ts';
 import { Code, RpcError } from '../../../shared/rpc/errors.ts';
 import type { Method } from '../../../shared/rpc/service.ts';
@@ -242,19 +242,21 @@ export class TokenGate {
     const scope = new StackScope(token, this.#options.store);
     const hidden = token.role === 'deployer' ? HIDDEN_FROM_DEPLOYERS : HIDDEN;
     const redact = token.role === 'admin' ? undefined : redactorOf(method.response.name, hidden);
-    const hidesOutput = method.access === 'viewer' && !grants(token, 'logs');
+    const hasStatus = method.access === 'viewer' || method.access === 'operator';
+    const hidesQuotes = hasStatus && !grants(token, 'deployer');
+    const quote = grants(token, 'logs') ? QUOTED_COMMAND : QUOTED_OUTPUT;
     const request: Filter = (bytes) => {
       if (rule?.request === undefined) return bytes;
       const message = decode(method, toBuffer(bytes));
       return method.request.encode(rule.request(message, scope) ?? message);
     };
     const response: Filter = (bytes) => {
-      const hasOutput = hidesOutput && quotesOutput(toBuffer(bytes).toString('latin1'));
-      if (rule?.response === undefined && redact === undefined && !hasOutput) return bytes;
+      const hasQuote = hidesQuotes && quote.test(toBuffer(bytes).toString('latin1'));
+      if (rule?.response === undefined && redact === undefined && !hasQuote) return bytes;
       const message = method.response.decode(bytes);
       const scoped = rule?.response?.(message, scope) ?? message;
       const shown = redact === undefined ? scoped : redact(scoped);
-      return method.response.encode(hasOutput ? withoutOutputs(shown) : shown);
+      return method.response.encode(hasQuote ? withoutQuotes(shown, quote) : shown);
     };
     return {
       token: token.name,
