@@ -18,6 +18,11 @@ test('lone CRs are refused as line ends, but not at the end of a single line or 
     assert.equal(textOf(Buffer.from(text), 'app.env'), text);
 });
 
+test('a DOS end-of-file byte at the end is not part of the text', () => {
+  for (const text of ['B=1', 'B=1\r\n', 'B=\u001a1\n'])
+    assert.equal(textOf(Buffer.from(`${text}\u001a`), '.env'), text);
+});
+
 test('UTF-16 is refused, also where it is valid UTF-8', () => {
   for (const text of [`\uFEFF${TEXT}`, TEXT, 'name: shop\n']) {
     const little = Buffer.from(text, 'utf16le');
