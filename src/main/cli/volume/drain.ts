@@ -1,6 +1,7 @@
 /** Drains a node, and waits until its tasks and volumes have left and the replacements serve. */
 import { withAllTitles } from '../../../shared/model/data/volume-titles.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
+import { hasClientCode } from '../../../shared/client/errors.ts';
 import { Code, unless } from '../../../shared/rpc/errors.ts';
 import { NodeSpecAvailability } from '../../../shared/wire/gen/specs.ts';
 import { NodeStatusState, TaskState } from '../../../shared/wire/gen/types.ts';
@@ -108,9 +109,11 @@ export async function drain(
   const settled = ids.length === 0 ? [] : await watch.volumes(ids, isAwaited);
   const volumes = settled.filter(isOrdinary.volume);
   const replacements = new Replacements(tasks.filter(isOrdinary.task));
+  const ofPreviews = new Replacements(tasks.filter((task) => !isOrdinary.task(task)));
   await watch.until(() => isEmpty(cluster, nodeId, name));
   if (!force) await watch.services(volumes.filter((volume) => !hasStayed(volume, nodeId)));
-  if (!force) terminal.err(await awaitReplacements(cluster, watch, replacements));
+  if (!force) await awaitReplacements(cluster, watch, replacements);
+  terminal.err(warningsOf(replacements.warnings));
   const failures = volumes
     .filter((volume) => hasStayed(volume, nodeId))
     .map((volume) => new CommandError(withAllTitles(failureOf(volume), listed)));
@@ -118,23 +121,28 @@ export async function drain(
   failures.push(
     ...(await drainRecords(cluster, nodeId, { terminal, quiet: options.quiet }, watch)),
   );
+  // Previews are last, so that they use up no time that anything else needs (PRV22).
+  if (!force) await awaitReplacements(cluster, watch, ofPreviews).catch(unlessTimedOut);
+  terminal.err(warningsOf(ofPreviews.warnings.map((note) => ({ note }))));
   if (force) terminal.err(warningsOf(failures.map(({ message }) => message)));
   else if (failures.length > 0) throw combined(failures);
 }
 
-/** Returns the warnings, ready to print. */
+function unlessTimedOut(error: unknown): void {
+  if (!hasClientCode(error, 'timeout')) throw error;
+}
+
 async function awaitReplacements(
   { control, clock }: Cluster,
   watch: VolumeWatch,
   replacements: Replacements,
-): Promise<string> {
+): Promise<void> {
   const { serviceIds } = replacements;
-  if (serviceIds.length === 0) return '';
+  if (serviceIds.length === 0) return;
   await watch.until(async () => {
     const { tasks } = await control.ListTasks({ filters: { serviceIds } });
     return replacements.observe(tasks, clock.nowMs());
   });
-  return warningsOf(replacements.warnings);
 }
 
 const isLeaving = ({ nodeIds, mode, record }: NamedVolume, nodeId: string): boolean =>
