@@ -5,7 +5,7 @@ import { controlOf } from '../../../src/main/cli/hosts/patch/control.ts';
 import { planText } from '../../../src/main/cli/hosts/patch/plan-text.ts';
 import type { Plan } from '../../../src/main/cli/hosts/patch/plan.ts';
 import { makePlan } from '../../../src/main/cli/hosts/patch/prepare.ts';
-import { runPatch } from '../../../src/main/cli/hosts/patch/run.ts';
+import { type RunOptions, runPatch } from '../../../src/main/cli/hosts/patch/run.ts';
 import type { Terminal } from '../../../src/main/cli/terminal/terminal.ts';
 import type { Node } from '../../../src/shared/wire/gen/objects.ts';
 import type { Caller } from './machine.ts';
@@ -22,6 +22,7 @@ export type CommandOptions = {
   readonly onPlan?: (plan: ShownPlan) => void;
   /** The command has printed a line about this server. */
   readonly onReport?: (id: string, line: string) => void;
+  readonly onServer?: RunOptions['onServer'];
 };
 
 export const direct: Caller = async (_, work) => work();
@@ -65,6 +66,7 @@ async function run(site: Site, options: CommandOptions): Promise<readonly string
     timeoutMs: TIMEOUT_MS,
     hostOf: ({ id }) => byNode.get(id) ?? assert.fail('no host'),
     claimed,
+    onServer: options.onServer ?? (() => undefined),
     skipped: options.skip ?? [],
     report: ({ id }: Node, line: string) => {
       site.world.note(`${id}: ${line}`);

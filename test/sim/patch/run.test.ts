@@ -1,9 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CommandError, ExitCode } from '../../../src/main/cli/command-error.ts';
+import type { Interrupt } from '../../../src/main/cli/hosts/patch/run.ts';
+import { unfinishedPatches } from '../../../src/main/status/problems/nodes/unfinished-patches.ts';
 import { NodeSpecAvailability } from '../../../src/shared/wire/gen/specs.ts';
 import { longTest, RUNS_LONG } from '../../support/long.ts';
-import { patch } from './command.ts';
+import { type CommandOptions, direct, patch } from './command.ts';
 import { Invariants } from './invariants.ts';
 import { CURRENT, database, DUE, type Layout } from './layout.ts';
 import type { Caller } from './machine.ts';
@@ -27,6 +29,12 @@ const USUAL: Layout = {
 
 const drainedIn = (site: Site): readonly string[] =>
   site.servers.filter((server) => site.availabilityOf(server) === DRAIN).map(({ id }) => id);
+
+/** The nodes with the problem `patch-unfinished`. */
+async function unfinishedIn({ cluster }: Site): Promise<string> {
+  const { found } = await unfinishedPatches(cluster.stage).read();
+  return found.map(({ objectId }) => objectId).join();
+}
 
 test('[PAT5][PAT10] a run patches every server, swaps a volume with its standby, and says what was down; a second one does nothing', async () => {
   using site = await new Site(USUAL).open();
@@ -110,6 +118,7 @@ for (const [fault, message, exitCode, drained] of RUNS_LONG ? FAILURES : FAILURE
     assert.ok(attempt.error instanceof CommandError);
     assert.match(attempt.error.message, message);
     assert.deepEqual([attempt.error.exitCode, drainedIn(site)], [exitCode, drained]);
+    assert.match(await unfinishedIn(site), /^n\d$/);
     attempt.repair();
     await site.cluster.pass(15);
     assert.equal(await new Attempt(site, invariants).run(), 'patched');
@@ -165,6 +174,30 @@ test('[PAT9][PAT12] a run that another has taken over changes nothing more', asy
   );
 });
 
+for (const [step, text] of [
+  ['downloading', /^The patch of n2 was interrupted\. Run the command again/],
+  ['installing', /^The patch of n2 was interrupted\. n2 stays drained, /],
+] as const) {
+  test(`[PAT13] Ctrl-C while ${step} names the server, and the run goes no further`, async () => {
+    using site = await new Site(USUAL).open();
+    const ended = Promise.withResolvers<never>();
+    let interrupt: Interrupt | undefined;
+    const options: CommandOptions = {
+      onServer: (given) => (interrupt = given),
+      onReport: (_, line) => {
+        if (line === step) void interrupt?.().then((said) => ended.reject(new Error(said)));
+      },
+    };
+    await assert.rejects(patch(site, options, ended.promise), { message: text });
+    const expected = step === 'installing' ? ['n2'] : [];
+    assert.deepEqual([await unfinishedIn(site), drainedIn(site)], [expected.join(), expected]);
+    await site.cluster.pass(120);
+    assert.deepEqual([site.server('n2').machine.reboots, drainedIn(site)], [0, expected]);
+    await patch(site);
+    assert.deepEqual([await unfinishedIn(site), drainedIn(site)], ['', []]);
+  });
+}
+
 for (const interruption of ['killed', 'lost'] as const) {
   longTest(
     `[PAT7] the repeated command finishes if the client is ${interruption} before or after any change`,
@@ -217,15 +250,47 @@ test('[PRV22] a broken preview holds up no patch, and is in neither its plan nor
   assert.deepEqual([drainedIn(site), await patch(site)], [[], []]);
 });
 
-test('[PRV22] a drain mentions a broken preview, and neither needs consent nor fails', async () => {
-  using site = await withBrokenPreview();
+/** Resolves with what the command has printed. */
+async function drainN2(site: Site, timeoutMs = 120_000): Promise<string> {
   const terminal = new FakeTerminal();
   const options = { nodeId: 'n2', name: 'n2', leaveVolumes: false, detach: false, yes: false };
-  const client = site.connect(async (_name, work) => work());
   await site.cluster.during(
-    drain(client, terminal, { ...options, quiet: true, timeoutMs: 120_000 }),
+    drain(site.connect(direct), terminal, { ...options, quiet: true, timeoutMs }),
   );
-  assert.match(terminal.stderr, /^Note: service pr_cache stops and waits/m);
-  assert.doesNotMatch(terminal.stderr, /Warning/);
+  return terminal.stderr;
+}
+
+test('[PRV22] a drain mentions a broken preview, and neither needs consent nor fails', async () => {
+  using site = await withBrokenPreview();
+  const printed = await drainN2(site);
+  assert.match(printed, /^Note: service pr_cache stops and waits/m);
+  assert.doesNotMatch(printed, /Warning/);
   assert.deepEqual([drainedIn(site), site.homeOf('pr_data') === 'n2'], [['n2'], false]);
+});
+
+const WITH_PREVIEW: Layout = {
+  servers: [CURRENT, CURRENT, CURRENT],
+  stacks: {
+    pr: {
+      services: { db: { volumes: ['data'] }, web: { dependsOn: ['db'] } },
+      volumes: { data: {} },
+      home: 'n2',
+      isPreview: true,
+    },
+  },
+};
+
+test('[PRV22] [SVC125] a drain returns when the tasks of a preview run again', async () => {
+  using site = await new Site(WITH_PREVIEW).open();
+  await drainN2(site);
+  for (const name of ['pr_db', 'pr_web']) assert.match(site.cluster.where(name).join(), /^n[13]$/);
+});
+
+test('[PRV22] a preview that is still starting at the timeout is named, and fails no drain', async () => {
+  using site = await new Site({
+    ...WITH_PREVIEW,
+    stacks: { pr: { services: { web: {} }, home: 'n2', isPreview: true } },
+  }).open();
+  for (const id of ['n1', 'n3']) site.server(id).engine.staysStarting = () => true;
+  assert.match(await drainN2(site, 60_000), /^Note: .* service pr_web, .* is still starting/m);
 });

@@ -14,14 +14,11 @@ import { controlOf } from '../../cli/hosts/patch/control.ts';
 import { planText, serversText } from '../../cli/hosts/patch/plan-text.ts';
 import { hasSameEffects } from '../../cli/hosts/patch/plan.ts';
 import { findHosts, makePlan } from '../../cli/hosts/patch/prepare.ts';
-import { runPatch } from '../../cli/hosts/patch/run.ts';
+import { type Interrupt, runPatch } from '../../cli/hosts/patch/run.ts';
 import { skipFlag } from '../../cli/hosts/survey.ts';
 import { requireRole } from '../../cli/require-role.ts';
 import { timeoutMsOf } from '../../cli/rollout/wait.ts';
 import { singleLine } from '../../cli/terminal/terminal-text.ts';
-
-const INTERRUPTED =
-  '\nThe patch was interrupted. Its current server may be drained, and the services that wait for it stay down until you run the command again.\n';
 
 export class ClusterPatchCommand extends ClientCommand {
   static override summary = "Upgrade the servers' packages and reboot them, one at a time";
@@ -90,11 +87,11 @@ export class ClusterPatchCommand extends ClientCommand {
           'cannot patch the cluster: it has changed since the plan was made; run the command again',
         );
       }
-      // The run ends at once, because a server cannot be given back while it installs or reboots.
-      const onInterrupt = (): void => {
-        this.terminal.err(INTERRUPTED);
-        process.kill(process.pid, 'SIGINT');
-      };
+      let interrupt: Interrupt | undefined;
+      const onInterrupt = (): void =>
+        void interrupt?.()
+          .then((text) => this.terminal.err(`\n${singleLine(text)}\n`))
+          .finally(() => process.kill(process.pid, 'SIGINT'));
       process.once('SIGINT', onInterrupt);
       const outages = await runPatch(controlOf(cluster, this.terminal, timeoutMs), plan, state, {
         timeoutMs,
@@ -102,6 +99,7 @@ export class ClusterPatchCommand extends ClientCommand {
         claimed: hosts.toClaim,
         skipped: hosts.skipped.map(({ id }) => id),
         report,
+        onServer: (given) => (interrupt = given),
       }).finally(() => process.off('SIGINT', onInterrupt));
       this.print(
         count > 0 ? `Patched and rebooted ${serversText(count)}.` : 'Finished the earlier run.',

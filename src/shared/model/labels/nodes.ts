@@ -26,7 +26,7 @@ export const NODES = {
   }),
   patching: label('com.skein.patching', ['node'], {
     meaning:
-      '[`skein cluster patch`](../reference/patch-rules.md#what-to-do-after-a-failure) has not finished this server. The command sets it to the time every 20 seconds',
+      '[`skein cluster patch`](../reference/patch-rules.md#what-to-do-after-a-failure) has not finished this server. The command sets it to the time every 20 seconds, and to `stopped` when it fails or is interrupted',
   }),
   localManager: label('com.skein.local-manager', ['node'], {
     feature: 'local-managers',

@@ -4,8 +4,10 @@ import { readReports } from '../../../../shared/client/data-notes.ts';
 import { activateNode, pauseNode } from '../../../../shared/client/operator.ts';
 import { moveTasks, planRebalance } from '../../../../shared/client/rebalance.ts';
 import { LABELS } from '../../../../shared/model/labels/table.ts';
+import { PATCH_STOPPED } from '../../../../shared/model/nodes/patching.ts';
 import { startsFirst } from '../../../../shared/model/services/routed-updates.ts';
 import { Code, hasCode, retryingConflicts, unless } from '../../../../shared/rpc/errors.ts';
+import type { CallOptions } from '../../../../shared/rpc/service.ts';
 import { NodeSpecAvailability } from '../../../../shared/wire/gen/specs.ts';
 import { combined, CommandError } from '../../command-error.ts';
 import { drainRecords } from '../../dns/wait.ts';
@@ -19,6 +21,12 @@ import { isTransient } from './waits.ts';
 const RENEW_MS = 20_000;
 const MARK = LABELS.patching.key;
 
+/** Renews a node's label until it is disposed of. */
+export type Mark = Disposable & {
+  /** Also tells the managers that the run has stopped, unless another run has written the label. */
+  stop(timeoutMs: number): Promise<void>;
+};
+
 export type Control = {
   readonly clock: Cluster['clock'];
   read(): Promise<State>;
@@ -26,8 +34,8 @@ export type Control = {
   beginMove(volumeId: string, nodeId: string): Promise<void>;
   /** False if the move has ended, or the volume's home has already changed. */
   cancelMove(volumeId: string): Promise<boolean>;
-  /** Labels the node as being patched, and renews the label until the result is disposed of (PAT13). */
-  mark(nodeId: string): Promise<Disposable>;
+  /** Labels the node as being patched (PAT13). */
+  mark(nodeId: string): Promise<Mark>;
   unmark(nodeId: string): Promise<void>;
   /** Waits until the node is out of the managed DNS records, and of the resolvers' caches. */
   withdraw(nodeId: string): Promise<void>;
@@ -43,9 +51,10 @@ const changeMark = (
   { control }: Cluster,
   nodeId: string,
   change: (value: string | undefined) => string | undefined,
+  call: CallOptions = CALL,
 ): Promise<void> =>
   retryingConflicts(async () => {
-    const { node } = (await unless(Code.NOT_FOUND, control.GetNode({ nodeId }, CALL))) ?? {};
+    const { node } = (await unless(Code.NOT_FOUND, control.GetNode({ nodeId }, call))) ?? {};
     if (node === undefined) return;
     const { annotations } = node.spec;
     const { [MARK]: old, ...others } = annotations.labels;
@@ -53,12 +62,17 @@ const changeMark = (
     if (value === old) return;
     const labels = value === undefined ? others : { ...others, [MARK]: value };
     const spec = { ...node.spec, annotations: { ...annotations, labels } };
-    await control.UpdateNode({ nodeId, nodeVersion: node.meta.version, spec }, CALL);
+    await control.UpdateNode({ nodeId, nodeVersion: node.meta.version, spec }, call);
   });
 
-async function mark(cluster: Cluster, nodeId: string): Promise<Disposable> {
+async function mark(cluster: Cluster, nodeId: string): Promise<Mark> {
   const { clock } = cluster;
-  const now = (): string => new Date(clock.nowMs()).toISOString();
+  const written = new Set<string | undefined>();
+  const now = (): string => {
+    const value = new Date(clock.nowMs()).toISOString();
+    written.add(value);
+    return value;
+  };
   await changeMark(cluster, nodeId, now);
   const stop = new AbortController();
   const renew = async (): Promise<void> => {
@@ -66,7 +80,9 @@ async function mark(cluster: Cluster, nodeId: string): Promise<Disposable> {
       try {
         await clock.sleep(RENEW_MS, stop.signal);
         // A run that has taken over may have finished the server.
-        await changeMark(cluster, nodeId, (value) => value && now());
+        await changeMark(cluster, nodeId, (value) =>
+          stop.signal.aborted ? value : value && now(),
+        );
       } catch (error) {
         // The managers may be rebooting.
         if (!stop.signal.aborted && !isTransient(error)) throw error;
@@ -74,7 +90,14 @@ async function mark(cluster: Cluster, nodeId: string): Promise<Disposable> {
     }
   };
   void renew();
-  return { [Symbol.dispose]: () => stop.abort() };
+  const stopped = (value?: string) => (written.has(value) ? PATCH_STOPPED : value);
+  return {
+    [Symbol.dispose]: () => stop.abort(),
+    stop: (timeoutMs) => {
+      stop.abort();
+      return changeMark(cluster, nodeId, stopped, { timeoutMs });
+    },
+  };
 }
 
 async function withdraw(cluster: Cluster, terminal: Terminal, nodeId: string, timeoutMs: number) {

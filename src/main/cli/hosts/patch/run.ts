@@ -25,7 +25,7 @@ import {
   whyServicesWorse,
   whyWorse,
 } from './baseline.ts';
-import type { Control } from './control.ts';
+import type { Control, Mark } from './control.ts';
 import { Downtime, secondsText } from './downtime.ts';
 import { EndedTasks } from './ended-tasks.ts';
 import { INSTALLED, type PatchHost, REFUSED } from './host.ts';
@@ -39,6 +39,11 @@ import { isTransient, Waits, type Why } from './waits.ts';
  * It is also the limit of each wait after a failure.
  */
 const PATIENCE_MS = 30_000;
+/** How long a run that stops tries to tell the managers. If it cannot, they notice its silence. */
+const STOP_MS = 3000;
+
+/** Halts the run where it is, because a server cannot be given back while it installs or reboots. Returns the message. */
+export type Interrupt = () => Promise<string>;
 
 export type Host = Omit<PatchHost, 'address' | 'requireSupport' | 'refreshLists' | 'inspect'>;
 
@@ -51,6 +56,8 @@ export type RunOptions = {
   /** The IDs of the nodes of `--skip`. */
   readonly skipped: readonly string[];
   readonly report: Report;
+  /** Is called as the work on each server begins. */
+  readonly onServer: (interrupt: Interrupt) => void;
 };
 
 /** What a run has done to the services, for its result. */
@@ -98,7 +105,8 @@ class ServerPatch implements Disposable {
   #moving: string | undefined;
   /** The server's tasks before it was taken out. */
   #tasksBefore: readonly Task[] | undefined;
-  #mark: Disposable | undefined;
+  #mark: Mark | undefined;
+  #isInterrupted = false;
 
   constructor(control: Control, options: RunOptions, effects: Effects, step: Step) {
     this.#control = control;
@@ -169,6 +177,20 @@ class ServerPatch implements Disposable {
     await this.#host.clearProgress();
   }
 
+  async markStopped(): Promise<void> {
+    await this.#waits.within(STOP_MS).succeeds(async () => void (await this.#mark?.stop(STOP_MS)));
+  }
+
+  readonly interrupt: Interrupt = async () => {
+    this.#isInterrupted = true;
+    await this.markStopped();
+    const next =
+      this.#restore === undefined
+        ? 'Run the command again to continue'
+        : `${this.#name} stays drained, and the services that wait for it stay down until you run the command again`;
+    return `The patch of ${this.#name} was interrupted. ${next}.`;
+  };
+
   [Symbol.dispose](): void {
     this.#mark?.[Symbol.dispose]();
   }
@@ -183,6 +205,8 @@ class ServerPatch implements Disposable {
 
   async #read(): Promise<State> {
     const state = await this.#control.read();
+    // A read comes before each drain, installation and reboot.
+    if (this.#isInterrupted) await Promise.withResolvers().promise;
     if (this.#baseline !== undefined && !this.#isRebooting)
       this.#effects.downtime.observe(this.#baseline, state, this.#control.clock.nowMs());
     if (this.#tasksBefore !== undefined)
@@ -489,6 +513,7 @@ export async function runPatch(
   if (earlier !== undefined) effects.downtime.resume(earlier, state, control.clock.nowMs());
   for (const step of steps) {
     using server = new ServerPatch(control, options, effects, step);
+    options.onServer(server.interrupt);
     try {
       for (const host of options.claimed) await host.requireClaim();
       baseline = await server.run(baseline);
@@ -503,6 +528,7 @@ export async function runPatch(
         ...result(),
         'The run has stopped. Correct the cause, and run "skein cluster patch" again to continue (docs/operate/patch.md)',
       ];
+      await server.markStopped();
       throw new CommandError(lines, known.exitCode);
     }
   }

@@ -4,6 +4,7 @@
  */
 import { nodeName, skeinCommand } from '../../../../shared/client/diagnosis/diagnosis.ts';
 import { LABELS } from '../../../../shared/model/labels/table.ts';
+import { PATCH_STOPPED } from '../../../../shared/model/nodes/patching.ts';
 import { isDrained } from '../../../../shared/model/states.ts';
 import { millisOf } from '../../../../shared/model/time.ts';
 import type { Node } from '../../../../shared/wire/gen/objects.ts';
@@ -47,8 +48,10 @@ export function unfinishedPatches(
     read: () => {
       if (isStale) marks = context.store.view((view) => [...view.nodes.all()].flatMap(markOf));
       isStale = false;
-      const silent = marks.filter(({ sinceMs }) => context.nowMs() - sinceMs > SILENCE_MS);
-      return { found: silent.map(problemOf) };
+      const left = marks.filter(
+        ({ value, sinceMs }) => value === PATCH_STOPPED || context.nowMs() - sinceMs > SILENCE_MS,
+      );
+      return { found: left.map(problemOf) };
     },
   };
 }
