@@ -10,6 +10,7 @@ import { NodeStatusState } from '../../../shared/wire/gen/types.ts';
 import { changeBackupState } from '../../workloads/volumes/backup-state.ts';
 import { volumeRecords } from '../../workloads/volumes/stored.ts';
 import { TICK_MS } from './context.ts';
+import { isOutage } from './core/outage.ts';
 import { PAYLOADS } from './core/payload.ts';
 import { API, MINUTE, ONE, ORIGIN, Shop, STACK } from './testing/shop.ts';
 
@@ -256,4 +257,40 @@ test('[ALR14] [PRB113] a site whose task may outlive its daemon is only probably
   await shop.pass(3 * MINUTE);
   assert.equal(shop.created, created, 'the old task serves again');
   assert.match(linesOf(shop.messages[1])[0] ?? '', /^shop.example.com is BACK since /);
+});
+
+test('[ALR100] addresses that were down at different times do not share a time or a length', async () => {
+  const shop = await Shop.start();
+  await addAdmin(shop);
+  const stop = shop.time.turns.every(TICK_MS, () => shop.crash('admin'));
+  await shop.pass(2 * MINUTE);
+  shop.isApiBroken = true;
+  await shop.pass(2 * MINUTE);
+  stop();
+  await shop.pass(3 * MINUTE);
+  shop.isApiBroken = false;
+  await shop.pass(5 * MINUTE);
+  const [back = ''] = linesOf(shop.messages.find(({ resolved }) => resolved.some(isOutage)));
+  assert.match(
+    back,
+    /^shop.example.com, admin.example.com are BACK, the last since \d\d:\d\d UTC, 7m(?:\d+s)? after the first went down\.$/,
+  );
+});
+
+test('[ALR99] [PRB111] the first message about a route whose requests all fail has its address, and the time of the first error', async () => {
+  const shop = await Shop.start();
+  await shop.pass(MINUTE - (shop.env.nowMs() % MINUTE) + 50_000);
+  const sinceMs = shop.env.nowMs();
+  const object = { kind: 'service', objectId: 'api', name: 'api', stack: 'shop' } as const;
+  const errors = { ...object, code: 'route-errors', reason: '500', command: '', sinceMs } as const;
+  // As the source reports it: single requests first, and the whole route once most samples have failed.
+  await shop.pass(15_000);
+  shop.found = [{ ...errors, routes: [] }];
+  await shop.pass(15_000);
+  shop.found = [{ ...errors, downSinceMs: sinceMs }];
+  await shop.pass(2 * MINUTE);
+  assert.deepEqual(
+    shop.messages.map((message) => linesOf(message)[0]),
+    [`shop.example.com is DOWN since ${clock(sinceMs)}: api: 500.`],
+  );
 });

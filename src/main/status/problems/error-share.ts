@@ -31,6 +31,13 @@ export function prevailingErrors(samples: Samples): Samples {
   return areMost && errors.length >= FAILING.times && lastedMs >= LASTING_MS ? errors : [];
 }
 
+/** The age of the first failure that no success has followed. 0 if the last request has succeeded. */
+export function allFailedForMs(samples: Samples): number {
+  const newestFirst = samples.toSorted((a, b) => a.ageMs - b.ageMs);
+  const good = newestFirst.findIndex(({ failed }) => !failed);
+  return newestFirst[(good === -1 ? samples.length : good) - 1]?.ageMs ?? 0;
+}
+
 /** Whether several clients have had errors, each for another path. */
 export function areWidespread(errors: Samples): boolean {
   const apart: ResponseSample[] = [];

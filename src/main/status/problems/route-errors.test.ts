@@ -41,6 +41,7 @@ import { reportsOf } from '../../workloads/volumes/locate.ts';
 
 /** In place of a status: no response comes, and the client leaves after ten seconds. */
 const HANGS = 0;
+const START_MS = 1e9;
 
 /** `target` may begin with a method. */
 type Request = readonly [client: number, target: string, status: number, isOwn?: boolean];
@@ -74,7 +75,7 @@ const linksTo = (samplers: readonly ResponseSampler[], nowMs: () => number) =>
   }) as unknown as NodeLinks;
 
 async function setUp() {
-  let nowMs = 1e9;
+  let nowMs = START_MS;
   const env = { ...realEnv, nowMs: () => nowMs };
   const { store } = openMemoryStore(env);
   await store.update((tx) => {
@@ -512,6 +513,36 @@ test('[RLS36] failing requests name the running release, and change no outcome',
     'succeeded',
     'succeeded',
   ]);
+});
+
+test('[RLS36] a rollback that has failed is not offered again', async () => {
+  const { run, problem, addRelease } = await setUp();
+  await addRelease(1);
+  await addRelease(2);
+  await run(1, api(200));
+  await run(1, api(500));
+  assert.match((await problem()).reason, /rollback shop 1/);
+  await addRelease(3, { restores: 1, outcome: 'failed', undone: true }, '1');
+  assert.doesNotMatch((await problem()).reason, /rollback/);
+});
+
+const ninePages =
+  (brokenFrom: number): Traffic =>
+  () =>
+    times(9, (at) => [at, `/${word(at)}`, at >= brokenFrom ? 500 : 200]);
+
+test('[PRB111] a route is down since the first error after its last success', async () => {
+  const { run, problem, site } = await setUp();
+  await run(2, ninePages(9));
+  await run(2, ninePages(8));
+  const partial = await problem();
+  assert.equal(partial.downSinceMs, undefined);
+  site.checkStatus = 500;
+  await run(0.5, ninePages(0));
+  const { sinceMs, downSinceMs = 0 } = await problem();
+  assert.equal(sinceMs, partial.sinceMs);
+  // The last request of the minutes before was an error too.
+  assert.equal(Math.round((downSinceMs - START_MS) / 1000), 239);
 });
 
 const slugs =

@@ -24,6 +24,7 @@ import { censusOf } from './conditions/census.ts';
 import type { ProblemsContext } from './context.ts';
 import { reportedEntryNodes } from './network/entry-nodes.ts';
 import {
+  allFailedForMs,
   areWidespread,
   errorsGoOn,
   frequentErrors,
@@ -248,7 +249,9 @@ export class RouteErrors implements ProblemSource {
         sinceMs: Math.min(nowMs - Math.max(...ages), listed?.found.sinceMs ?? Infinity),
         reason: problem.reason + own + advice,
         // A route that still answers in part does not fail, so its service is only degraded.
-        ...((!isDown || answersSome) && { routes: [] }),
+        ...(!isDown || answersSome
+          ? { routes: [] }
+          : { downSinceMs: nowMs - allFailedForMs(samples) }),
       };
       const names = broken.map(({ name }) => name);
       const checkFailed = checkFails || (names.length === 0 && listed?.checkFailed === true);

@@ -25,6 +25,8 @@ export type Found = {
   readonly downNodeIds?: readonly string[];
   /** Narrows the endpoints that its code makes fail (`effect` in the table of codes) to these route names. */
   readonly routes?: readonly string[];
+  /** Since when no request has succeeded, if the problem has taken its service down. Only its outage shows this. */
+  readonly downSinceMs?: number;
 };
 
 /** A problem without its object. */

@@ -118,6 +118,11 @@ export class ProblemTracker implements ProblemFeed, Disposable {
     this.#outages = new Outages(context, {
       readiness,
       faults: () => this.#faults(),
+      downSinceMs: (serviceId) =>
+        this.#conditionSources()
+          .flatMap(({ found }) => found)
+          .find((each) => each.objectId === serviceId && each.downSinceMs !== undefined)
+          ?.downSinceMs,
       conditions: (request) => this.conditions(request),
       onChange,
     });

@@ -185,7 +185,11 @@ class Writer {
       ({ outageKeys, atMs }) => outageKeys.includes(key) && atMs >= sinceMs,
     );
     const node = problems.find((each) => each.key === causedBy && each.kind === 'node');
-    const back = `${isAre(addresses)} BACK since ${at}, after an outage of ${after}`;
+    // The item has only the times of the whole outage, and each address may have been down for a part of it.
+    const back =
+      addresses.length > 1
+        ? `${isAre(addresses)} BACK, the last since ${at}, ${after} after the first went down`
+        : `${isAre(addresses)} BACK since ${at}, after an outage of ${after}`;
     const lines = [
       ...(group.length === 0
         ? [back]

@@ -27,6 +27,8 @@ type Inputs = {
   readonly readiness: Readiness;
   /** The faults that hold now, unlike the traces of past events. */
   readonly faults: () => readonly Problem[];
+  /** When the service went down, if one of those faults knows it. */
+  readonly downSinceMs: (serviceId: string) => number | undefined;
   readonly conditions: ProblemFeed['conditions'];
   readonly onChange: () => void;
 };
@@ -57,7 +59,10 @@ export class Outages implements ProblemSource {
     this.#failing = new Map(
       list?.conditions
         .filter(({ state }) => state === 'down')
-        .map(({ serviceId }) => [serviceId, old.get(serviceId) ?? this.#context.nowMs()]),
+        .map(({ serviceId }) => [
+          serviceId,
+          old.get(serviceId) ?? this.#inputs.downSinceMs(serviceId) ?? this.#context.nowMs(),
+        ]),
     );
     if (!deepEqual([...old], [...this.#failing])) this.#inputs.onChange();
     return { found: [] };
