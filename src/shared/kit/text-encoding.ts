@@ -2,16 +2,12 @@
 
 export const NOT_UTF8 = 'it is not UTF-8 text; save it as UTF-8';
 
-/** DOS programs, and `copy` on Windows, end a text file with it. */
-const END_OF_FILE = 0x1a;
-
-/** The text without a byte order mark or an end-of-file byte, or undefined for any other encoding. */
+/** The text without a byte order mark, or undefined for any other encoding. */
 export function textIfUtf8(bytes: Uint8Array): string | undefined {
   // UTF-16 without a byte order mark can be valid UTF-8, but has NUL bytes.
   if (bytes.includes(0)) return undefined;
-  const content = bytes.at(-1) === END_OF_FILE ? bytes.subarray(0, -1) : bytes;
   try {
-    return new TextDecoder('utf-8', { fatal: true }).decode(content);
+    return new TextDecoder('utf-8', { fatal: true }).decode(bytes);
   } catch {
     return undefined;
   }

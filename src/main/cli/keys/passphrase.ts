@@ -22,22 +22,22 @@ async function exactPassphrase(path: string): Promise<{ content: Buffer; exact: 
   return { content, exact };
 }
 
-const trimmed = (text: string): Buffer => Buffer.from(trimLines(text).trim());
+const textIn = (content: Buffer, encoding: string): Buffer =>
+  Buffer.from(trimLines(new TextDecoder(encoding).decode(content)).trim());
 
 /**
  * The passphrases to try on a backup: the file's bytes, then its text. Stored backups of 0.7 and older
- * may be encrypted with a file's reading as UTF-16, even if it has random bytes, or with its end-of-file byte.
+ * may be encrypted with a file's reading as UTF-16, even if it has random bytes.
  *
  * @throws CommandError that names the flag when the file cannot be read or is empty
  */
 export async function passphrasesOf(path: string | undefined): Promise<readonly Uint8Array[]> {
   if (path === undefined) return [];
   const { content, exact } = await exactPassphrase(path);
-  const clean = textIfUtf8(content);
-  const readingIn = (encoding: string): string => new TextDecoder(encoding).decode(content);
-  const others = clean === undefined ? ['utf-16le', 'utf-16be'].map(readingIn) : [clean];
-  const texts = [...new Set([readingIn('utf-8'), ...others])]
-    .map(trimmed)
+  const encodings =
+    textIfUtf8(content) === undefined ? ['utf-8', 'utf-16le', 'utf-16be'] : ['utf-8'];
+  const texts = encodings
+    .map((encoding) => textIn(content, encoding))
     .filter((text) => text.length > 0 && !text.equals(exact) && !text.includes('\uFFFD'));
   return [exact, ...texts];
 }
@@ -50,8 +50,7 @@ export async function newPassphraseOf(path: string | undefined): Promise<Uint8Ar
   if (['fffe', 'feff'].includes(content.toString('hex', 0, 2))) {
     throw new CommandError(`cannot read --passphrase-file ${path}: ${NOT_UTF8}`);
   }
-  const text = textIfUtf8(content);
-  const passphrase = text === undefined ? exact : trimmed(text);
+  const passphrase = textIfUtf8(content) === undefined ? exact : textIn(content, 'utf-8');
   if (passphrase.length === 0) throw emptyFile(path);
   return passphrase;
 }

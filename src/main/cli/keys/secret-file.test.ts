@@ -16,7 +16,6 @@ const formsOf = (text: string): readonly Buffer[] => [
   Buffer.from(text),
   Buffer.from(`\uFEFF${text}\n`),
   Buffer.from(`${text}\n\n`.replaceAll('\n', ' \t\r\n')),
-  Buffer.from(`${text}\r\n\u001a`),
 ];
 
 test('a secret file means the same however an editor has saved it', async () => {
@@ -63,9 +62,6 @@ test("a backup opens with the exact bytes of the passphrase's file, or with its 
   assert.equal(await reread('\uFEFFopen sesame \r\n'), 'state');
   assert.equal(await reread('open sesame'), 'state');
   await assert.rejects(reread('open barley'), /wrong passphrase/);
-  await writeFile(path, 'open sesame\u001a');
-  for (const written of ['open sesame', 'open sesame\u001a'])
-    assert.equal(await reread(written), 'state');
   await writeFile(path, utf16('open sesame').swap16());
   assert.equal(await reread('open sesame'), 'state', 'a backup of 0.7 still opens');
 });

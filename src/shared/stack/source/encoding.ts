@@ -3,8 +3,11 @@ import { textIfUtf8 } from '../../kit/text-encoding.ts';
 import { ConfigError } from '../problems.ts';
 import { FILE_BYTES_MAX, FILE_TOO_LARGE } from './limits.ts';
 
+/** DOS programs, and `copy` on Windows, end a text file with this byte. */
+const END_OF_FILE = 0x1a;
+
 /**
- * Decodes a file without its byte order mark.
+ * Decodes a file without its byte order mark and its end-of-file byte.
  *
  * @param file its name, for the error
  * @throws ConfigError at the first character that is not UTF-8 text, or if its line ends are lone CRs
@@ -13,7 +16,7 @@ export function textOf(bytes: Uint8Array, file: string): string {
   if (bytes.length > FILE_BYTES_MAX) {
     throw new ConfigError([{ file, line: 1, column: 1, text: FILE_TOO_LARGE }]);
   }
-  const text = textIfUtf8(bytes);
+  const text = textIfUtf8(bytes.at(-1) === END_OF_FILE ? bytes.subarray(0, -1) : bytes);
   if (text !== undefined) {
     // Such a file would be read as one line, which may be a comment.
     if (text.includes('\n') || !text.slice(0, -1).includes('\r')) return text;
