@@ -126,7 +126,8 @@ async function open(historyLimit = 5, inventory?: VolumeInventory) {
   const report = (found: Init<TaskMounts>, nodeId = running().engine.id) => {
     const tasks = [{ taskId: running().container.task.id, ...found }];
     const request = ReportMountsRequest.create({ tasks });
-    return cluster.write((tx) => believeMounts(tx, nodeId, request, realEnv));
+    const env = { ...realEnv, nowMs: cluster.stage.nowMs };
+    return cluster.write((tx) => believeMounts(tx, nodeId, request, env));
   };
   const set = async (nodeId: string, availability: NodeSpecAvailability) => {
     await cluster.setNode(nodeId, { availability });
@@ -626,6 +627,21 @@ test('[BIND35] no task waits for a file whose node is down, and the file stays o
   running().engine.isCutOff = true;
   await pass(120);
   assert.deepEqual([found, recorded()], [['sent'], [home]]);
+});
+
+test('[BIND34] a task that returns to an older copy of its file gets the newer one first', async () => {
+  const { running, report, pass, set, where, home, files, found } = await withCopiedFile();
+  const { engine } = running();
+  engine.isCutOff = true;
+  await pass(120);
+  engine.isCutOff = false;
+  await pass(60);
+  const [away = assert.fail()] = where();
+  files.set(away, 'bo');
+  await report({ changedFiles: [{ target: '/f', path: '/state/f' }] });
+  for (const id of ['n1', 'n2', 'n3']) if (id !== home && id !== away) await set(id, PAUSE);
+  await set(away, DRAIN);
+  assert.deepEqual([found, where()], [['sent', 'bo'], [home]]);
 });
 
 test('[BIND35] no task waits for a file that was deleted from its node', async () => {

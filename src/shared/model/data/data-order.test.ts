@@ -47,6 +47,13 @@ test('[VMOV120] only its epoch orders a copy of an older version', () => {
   assert.equal(orderOf(copy, copy), 'unknown');
 });
 
+test('[VMOV120] displaced data is newer than each copy of its epoch, whatever their times', () => {
+  for (const copy of [stamped(10), stamped(1000)]) {
+    assert.equal(orderOf(copy, source(1)), 'older');
+    assert.equal(orderOf(source(1), copy), 'newer');
+  }
+});
+
 test('[VMOV120] data of a lost history is compared only with other data of it', () => {
   const copy = { ...stamped(10), isOfLostHistory: true };
   assert.equal(orderOf(copy, backup(5, true)), 'newer');
