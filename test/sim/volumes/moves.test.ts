@@ -21,6 +21,7 @@ import {
   VolumeOperationStep,
   VolumeSettings,
 } from '../../../src/shared/wire/gen/volume_records.ts';
+import { needing } from '../stop-order.ts';
 import type { JobRunner } from './job-runner.ts';
 import { MovingCluster } from './moving-cluster.ts';
 
@@ -546,4 +547,26 @@ test('[PRB151] a task whose volume a drain leaves behind waits without advice', 
   await cluster.write((tx) => drainWithVolumes(tx, cluster.home().engine.id, true));
   await cluster.pass(30);
   assert.match(cluster.errorOf(), /\(drained\)\. The task starts when the node is active again$/);
+});
+
+test('[SVC133] a replacement does not wait for a database whose move has lost its source', async () => {
+  const cluster = await MovingCluster.withDb();
+  const home = cluster.home();
+  const constraints = [`node.id!=${home.engine.id}`];
+  await cluster.deploy('web', {
+    image: 'web',
+    mounts: [],
+    constraints,
+    serviceLabels: needing('db'),
+  });
+  await cluster.pass(20);
+  await cluster.move();
+  await cluster.until('the database has stopped', () => cluster.where('db').length === 0);
+  home.kill(true);
+  await cluster.pass(60);
+  assert.match(cluster.record().operation?.error ?? '', /^waiting for node/);
+  const { engine } = cluster.runner(cluster.where('web')[0]);
+  engine.crash(engine.running[0] ?? assert.fail());
+  await cluster.pass(30);
+  assert.deepEqual([cluster.where('db').length, cluster.where('web').length], [0, 1]);
 });

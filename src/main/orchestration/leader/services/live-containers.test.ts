@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { PEER } from '../../../../shared/host/peers/peer-limits.ts';
 import { DEFAULTS_LABEL } from '../../../../shared/model/compose-defaults.ts';
 import { outageMessage } from '../../../../shared/model/nodes/engine-outage.ts';
 import { NODE_MESSAGE } from '../../../../shared/model/nodes/node-status.ts';
@@ -23,8 +24,9 @@ const setStatus = (fleet: Fleet, state: NodeStatusState, message: string): Promi
  */
 async function afterOutage(message: string, spec: Init<ServiceSpec> = {}) {
   const fleet = new Fleet();
-  const container = { runs: true };
-  fleet.runsContainer = () => Promise.resolve(container.runs);
+  const container = { runs: true, answerMs: 0 };
+  fleet.runsContainer = (_node, _container, timeoutMs) =>
+    Promise.resolve(container.runs && container.answerMs <= timeoutMs);
   await fleet.pass(100);
   fleet.begin();
   const mode = { case: 'replicated', value: { replicas: 1n } } as const;
@@ -46,10 +48,13 @@ async function afterOutage(message: string, spec: Init<ServiceSpec> = {}) {
 }
 
 for (const message of [NODE_MESSAGE.lost, HUNG]) {
-  test(`[LIVE12] a service's only task on a down node is not replaced until its container has ended, also under a new leader (${message})`, async () => {
+  test(`[LIVE12] a service's only task on a down node is not replaced until its container has ended, also under a new leader and when the node becomes slow (${message})`, async () => {
     const { fleet, container } = await afterOutage(message);
     fleet.begin();
     await fleet.pass(60_000);
+    assert.equal(fleet.created, 1);
+    container.answerMs = PEER.answerMs;
+    await fleet.pass(20_000);
     assert.equal(fleet.created, 1);
     container.runs = false;
     await fleet.pass(5000);
