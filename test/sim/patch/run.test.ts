@@ -73,6 +73,33 @@ test('[PAT16] a refused reboot is repeated, and the services of a single server 
   assert.equal(refusals, 26);
 });
 
+test('[PAT16] a refused reboot is not repeated while another manager is down', async () => {
+  using site = await new Site({ servers: [CURRENT, DUE, CURRENT], stacks: {} }).open();
+  const invariants = new Invariants(site);
+  const other = site.server('n3');
+  let reboots = 0;
+  site.server('n2').machine.fails = (fault) => {
+    if (fault !== 'reboot' || (reboots += 1) > 1) return false;
+    other.shutDown();
+    site.world.after(30_000, () => other.boot());
+    return true;
+  };
+  await patch(site, invariants);
+  invariants.checkPatched();
+  assert.equal(reboots, 2);
+});
+
+test('[PAT17] a server is not taken out while a user moves a volume to it', async () => {
+  const layout = { servers: [CURRENT, DUE, CURRENT], stacks: { a: database('n1') } };
+  using site = await new Site(layout).open();
+  const call: Caller = async (name, work) => {
+    if (name === 'download') await site.cluster.move('n2', 'a_data');
+    return work();
+  };
+  await patch(site, { call });
+  assert.deepEqual([site.homeOf('a_data'), site.cluster.where('a_db')], ['n2', ['n2']]);
+});
+
 const FAILURES: readonly (readonly [
   Trouble['fault'],
   RegExp,
