@@ -353,6 +353,14 @@ test('previews', async (t) => {
         cause,
       );
     }
+    for (const labels of [{}, labelsOf('shop')]) {
+      const { spec: old } = stored(`${stack}_web`);
+      const outside = { ...old, annotations: { ...old.annotations, labels } };
+      await assert.rejects(
+        admin.control.UpdateService({ serviceId, serviceVersion: meta.version, spec: outside }),
+        DENIED,
+      );
+    }
     const elsewhere = routed(spec, `api--${stack}.other.test`);
     await assert.rejects(
       key.control.CreateService({ spec: elsewhere }, inPreview(stack)),

@@ -14,7 +14,7 @@ import type { View } from '../../cluster/store/view.ts';
 import { openProject } from '../../commands/testing/stack-project.ts';
 
 const COUNT = RUNS_LONG ? 100 : 3;
-/** Fewer than the limit. */
+/** With the preview that stays, no more than the limit. */
 const AT_ONCE = 4;
 
 const composeOf = (image: string, word: string): string => `
@@ -84,6 +84,11 @@ test(`[PRV6] after ${COUNT} previews, the cluster has the objects and images tha
 
   const { image } = await admin.images.Commit({ name: 'shop/web', configs: [configOf([])] });
   await deploy(nodes.socket('b'), 'shop', image?.reference ?? assert.fail(), 'production');
+  // This preview stays, and its name begins with that of one that is removed.
+  const neighbour = 'shop-pr-0a';
+  await claimPreview(key, neighbour);
+  const own = { name: `${neighbour}/web`, configs: [configOf([])] };
+  await key.images.Commit(own, inPreview(neighbour));
   const before = await until("production's release is checked", TIMEOUT_MS, () => {
     const objects = store.view(objectsIn);
     return !objects.some((name) => /release-check|stack-lock/.test(name)) && objects;
@@ -98,7 +103,7 @@ test(`[PRV6] after ${COUNT} previews, the cluster has the objects and images tha
   await admin.operations.AskToLead({});
   await until('b leads', TIMEOUT_MS, () => nodes.nodes.get('b')?.manager?.threads);
   const { previews } = await key.previews.ListPreviews({});
-  assert.partialDeepStrictEqual(previews, [{ stack: 'shop-pr-0' }]);
+  assert.partialDeepStrictEqual(previews, [{ stack: 'shop-pr-0' }, { stack: neighbour }]);
   await comeAndGo('shop-pr-0');
   await remove('shop-pr-0');
   await until('nothing is left', TIMEOUT_MS, () => {
