@@ -318,6 +318,19 @@ test('[PRB151] a site whose volume stays on a drained node returns with that nod
   );
 });
 
+test('[PRB113] an outage recovers by itself only if each of its parts does', async () => {
+  const shop = await Shop.start();
+  const { nodeId } = shop.taskOf('shop_db');
+  await shop.deploy('shop_admin', { route: true });
+  await shop.pass(120_000);
+  await shop.volume({});
+  shop.setNode(nodeId, DOWN, ACTIVE);
+  await shop.deploy('shop_admin', { route: true }, 'late 60001');
+  await shop.pass(30_000);
+  const [{ parts, recovers } = assert.fail()] = (await shop.list()).outages;
+  assert.deepEqual([parts.map((part) => part.recovers), recovers], [[false, true], false]);
+});
+
 test('[PRB113] a site that waits for a drained worker waits for its patch', async () => {
   const shop = await Shop.start();
   const { nodeId } = shop.taskOf('shop_db');
