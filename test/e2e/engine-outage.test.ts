@@ -1,12 +1,16 @@
-/** A worker whose Docker Engine stops while its container keeps running (live-restore). */
+/** A worker whose Docker Engine stops or hangs while its containers keep running. */
 import assert from 'node:assert/strict';
-import { existsSync, mkdirSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { setTimeout } from 'node:timers/promises';
 import { NodeStatusState, TaskState } from '../../src/shared/wire/gen/types.ts';
 import { Cluster } from '../support/cluster.ts';
 import { DockerEngine, whyNoEngine } from '../support/dockerd.ts';
+import { Lab } from '../support/lab.ts';
+import { longTest } from '../support/long.ts';
 import { Undo } from '../support/undo.ts';
+import { until } from '../support/until.ts';
 
 const { READY, UNKNOWN, DOWN } = NodeStatusState;
 
@@ -65,3 +69,72 @@ test('[EXC1] [EXC4] a worker reports an engine outage, waits for the engine, and
   assert.equal(await engine.docker('ps', '--quiet'), '');
   assert.equal(existsSync(ranOnHost), false);
 });
+
+const LIMIT_MS = 120_000;
+
+longTest(
+  '[LIVE13] jobs and migrations run once, whether they end during an outage of Docker or after it',
+  { skip: whyNoEngine() },
+  async () => {
+    using lab = new Lab();
+    await lab.startManager();
+    const addHost = async (name: string) => {
+      const { engine, namespace } = await lab.startEngine(`engine-${name}`);
+      const flags = ['--executor=docker', `--engine-addr=unix://${engine.socketPath}`];
+      await lab.startWorkerIn(namespace.prefix, name, ...flags);
+      await lab.swarm.readyNode(name, LIMIT_MS);
+      return engine;
+    };
+    const engine = await addHost('a');
+    const shared = lab.folder('shared');
+    const logOf = (name: string): string =>
+      existsSync(join(shared, name)) ? readFileSync(join(shared, name), 'utf8') : '';
+    const working = (name: string, signal: string) => ({
+      image: 'busybox:latest',
+      command: `sh -c 'echo start >>/s/${name}; until [ -e /s/${signal} ]; do sleep 1; done; echo end >>/s/${name}'`,
+      volumes: [`${shared}:/s`],
+    });
+    const jobs = {
+      early: { ...working('early', 'during'), deploy: { mode: 'replicated-job' } },
+      late: { ...working('late', 'after'), deploy: { mode: 'replicated-job' } },
+    };
+    const migrated = {
+      migrate: working('migrate', 'during'),
+      app: {
+        image: 'busybox:latest',
+        command: 'sleep 9999',
+        stop_signal: 'KILL',
+        depends_on: { migrate: { condition: 'service_completed_successfully' } },
+      },
+    };
+    const names = ['early', 'late', 'migrate'];
+    // Two stacks, because a deploy starts nothing else before its migration has completed.
+    const deploys = Object.entries({ jobs, migrated }).map(([stack, services]) => {
+      const path = join(lab.folder(stack), 'compose.yaml');
+      writeFileSync(path, JSON.stringify({ services }));
+      return lab.skein('stack', 'deploy', '--yes', '-c', path, stack);
+    });
+    await until('the work begins', LIMIT_MS, () => names.every((name) => logOf(name) !== ''));
+    await addHost('b');
+
+    const { control } = lab.swarm;
+    process.kill(engine.pid, 'SIGSTOP');
+    try {
+      writeFileSync(join(shared, 'during'), '');
+      await until('the node is down', LIMIT_MS, async () =>
+        (await control.ListNodes({})).nodes.some(({ status }) => status.state === DOWN),
+      );
+      // A task that is not replaced causes no event to wait for.
+      await setTimeout(5000);
+    } finally {
+      process.kill(engine.pid, 'SIGCONT');
+    }
+    await lab.swarm.readyNode('a', LIMIT_MS);
+    writeFileSync(join(shared, 'after'), '');
+    for (const { code, stderr } of await Promise.all(deploys)) assert.equal(code, 0, stderr);
+    assert.deepEqual(
+      names.map(logOf),
+      names.map(() => 'start\nend\n'),
+    );
+  },
+);

@@ -105,13 +105,13 @@ export class TablePusher {
     this.#peers.end();
   }
 
-  /** Whether the traffic process of a node that is away confirms that a container runs. */
-  runsContainer(node: Node, container: Container, timeoutMs: number): Promise<boolean> {
+  /** Asks the traffic process of a node that is away whether a container runs. Undefined without an answer. */
+  runsContainer(node: Node, container: Container, timeoutMs: number): Promise<boolean | undefined> {
     const address = meshAddress(node);
     const session =
       address === undefined ? undefined : this.#peers.session({ nodeId: node.id, address });
     return session === undefined
-      ? Promise.resolve(false)
+      ? Promise.resolve(undefined)
       : askWhetherRuns(session, container, timeoutMs);
   }
 

@@ -12,24 +12,26 @@ const PID_HEADER = 'skein-pid';
 
 export type Container = { readonly containerId: string; readonly pid: number };
 
-/** False unless the node confirms it in time, which one of version 0.7 never does. */
+const RUNS_BY_STATUS: Readonly<Record<number, boolean>> = { 200: true, 410: false };
+
+/** Undefined unless the node answers in time, which one of version 0.7 never does. */
 export function askWhetherRuns(
   session: PeerSession,
   { containerId, pid }: Container,
   timeoutMs: number,
-): Promise<boolean> {
-  const { promise, resolve } = Promise.withResolvers<boolean>();
+): Promise<boolean | undefined> {
+  const { promise, resolve } = Promise.withResolvers<boolean | undefined>();
   const stream = session.request(
     CONTAINER_PATH,
     { [ID_HEADER]: containerId, [PID_HEADER]: pid },
     true,
   );
   const cancel = ioTimeout(timeoutMs, () => {
-    resolve(false);
+    resolve(undefined);
     stream.destroy();
   });
-  stream.on('response', ({ ':status': status }) => resolve(status === 200));
-  stream.on('error', () => resolve(false)).on('close', () => resolve(false));
+  stream.on('response', ({ ':status': status = 0 }) => resolve(RUNS_BY_STATUS[status]));
+  stream.on('error', () => resolve(undefined)).on('close', () => resolve(undefined));
   stream.resume();
   return promise.finally(cancel);
 }

@@ -1,24 +1,30 @@
 /**
  * Delays replacing a service's only task while its container still runs on a node whose Skein
  * daemon or Docker Engine does not respond. Nothing can stop that container, so a replacement would
- * run beside it. That is harmful for a singleton such as a cron scheduler (LIVE12).
+ * run beside it. That is harmful for a singleton such as a cron scheduler (LIVE12), and repeats
+ * the work of a job (LIVE13).
  */
 import type { Container } from '../../../../shared/host/peers/container-check.ts';
 import { PEER } from '../../../../shared/host/peers/peer-limits.ts';
 import { whyOf } from '../../../../shared/kit/why.ts';
+import { isJob } from '../../../../shared/model/checks/service-checks.ts';
 import { hasComposeDefaults } from '../../../../shared/model/compose-defaults.ts';
 import { isTimedOut, mayStillRunTasks } from '../../../../shared/model/nodes/node-status.ts';
+import { isUnchecked } from '../../../../shared/model/services/monitor.ts';
+import { runsToEnd } from '../../../../shared/model/services/run-outcome.ts';
+import { isRun } from '../../../../shared/model/services/runs.ts';
 import type { Node, Service } from '../../../../shared/wire/gen/objects.ts';
 import type { Leading } from '../../../cluster/store/controller.ts';
-import type { TaskRow } from '../../../cluster/store/view.ts';
+import type { TaskRow, View } from '../../../cluster/store/view.ts';
+import { runsAsMigration } from '../../../workloads/releases/jobs.ts';
 import type { Rules } from './core/rules.ts';
 
-/** Whether a node confirms in time that a container runs. */
+/** Whether a container runs. Undefined if its node does not answer in time. */
 export type RunsContainer = (
   node: Node,
   container: Container,
   timeoutMs: number,
-) => Promise<boolean>;
+) => Promise<boolean | undefined>;
 
 /**
  * How long to wait for a node to confirm that a container runs.
@@ -36,6 +42,14 @@ export const mustRunAlone = ({ spec }: Service, { startsFirst }: Rules): boolean
   spec.mode?.case === 'replicated' &&
   spec.mode.value.replicas === 1n &&
   hasComposeDefaults(spec.annotations);
+
+/** Whether the service is a job, a one-off command, or a migration. */
+export const isOneTime = (view: View, { spec }: Service, row: TaskRow): boolean =>
+  isRun(spec.annotations) ||
+  (hasComposeDefaults(spec.annotations) && (isJob(spec) || runsAsMigration(view, row)));
+
+/** Whether the service runs once or is a background worker, which its file does not tell apart. */
+export const mayBeOneTime = ({ spec }: Service): boolean => runsToEnd(spec) && isUnchecked(spec);
 
 export class LiveContainers {
   readonly #leading: Leading;
@@ -62,6 +76,14 @@ export class LiveContainers {
   }
 
   /**
+   * Like `mayRun`, but also true once the container has ended, for as long as its node answers.
+   * Only that node's Docker Engine knows whether the task has done its work.
+   */
+  mayReport(row: TaskRow, node: Node | undefined, wake: () => void): boolean {
+    return this.#question(row, node, (runs) => runs || wake(), true);
+  }
+
+  /**
    * Whether the task's node has confirmed that the container runs. It is asked once per outage.
    *
    * @param wake called when the confirmation arrives
@@ -72,8 +94,17 @@ export class LiveContainers {
     return false;
   }
 
-  /** Asks the node whether the task's container runs. Returns whether an answer is pending. */
-  #question(row: TaskRow, node: Node | undefined, onAnswer: (runs: boolean) => unknown): boolean {
+  /**
+   * Asks the node whether the task's container runs. Returns whether an answer is pending.
+   *
+   * @param acceptsEnd whether a container that has ended counts as one that runs
+   */
+  #question(
+    row: TaskRow,
+    node: Node | undefined,
+    onAnswer: (runs: boolean) => unknown,
+    acceptsEnd = false,
+  ): boolean {
     const container = row.status().runtimeStatus?.value;
     if (this.#ask === undefined || container === undefined) return false;
     if (node === undefined || !mayStillRunTasks(node)) return false;
@@ -89,9 +120,10 @@ export class LiveContainers {
           { taskId, error: whyOf(error) },
           'cannot ask whether a container runs',
         );
-        return false;
+        return undefined;
       })
-      .then((runs) => {
+      .then((answer) => {
+        const runs = acceptsEnd ? answer !== undefined : answer === true;
         checks.set(taskId, runs ? 'runs' : 'unconfirmed');
         return onAnswer(runs);
       });
