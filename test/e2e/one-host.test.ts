@@ -97,3 +97,49 @@ test(
     await checkGroup(second.engine, second.namespace.address);
   },
 );
+
+test(
+  "[MNG243] a deploy succeeds only if volumes_from has the data in the other service's image volumes",
+  { skip: whyNoEngine() },
+  async () => {
+    using lab = new Lab();
+    await lab.startManager();
+    const { engine, namespace } = await lab.startEngine('engine');
+    const flags = ['--executor=docker', `--engine-addr=unix://${engine.socketPath}`];
+    await lab.startWorkerIn(namespace.prefix, 'a', ...flags);
+    await engine.docker('create', '--name=base', 'busybox', 'true');
+    await engine.docker('commit', '--change=VOLUME /data /unused', 'base', 'images.invalid/db');
+    await lab.swarm.readyNode('a', LIMIT_MS);
+    const path = join(lab.folder('project'), 'compose.yaml');
+    const deploy = (ofBackup = {}, ofDb: readonly string[] = [], volumes = {}) => {
+      const db = {
+        ...box,
+        image: 'images.invalid/db',
+        pull_policy: 'never',
+        command: ['sh', '-c', 'echo row >>/data/rows; exec sleep 9999'],
+        volumes: ['init:/init', ...ofDb],
+      };
+      const services = { db, backup: { ...box, volumes_from: ['db:ro'], ...ofBackup } };
+      writeFileSync(path, JSON.stringify({ services, volumes: { init: {}, ...volumes } }));
+      return lab.skein('stack', 'deploy', '-c', path, 's');
+    };
+
+    for (const attempt of ['first', 'unchanged']) {
+      const { code, stderr } = await deploy();
+      assert.equal(code, 1, `${attempt}: ${stderr}`);
+      assert.match(stderr, /cannot share \/data of service s_db with service s_backup/);
+      assert.doesNotMatch(stderr, /cannot share \/unused/);
+    }
+    const needless = await deploy({ tmpfs: ['/data'] });
+    assert.equal(needless.code, 0, needless.stderr);
+
+    const planned = await deploy({}, ['db-data:/data'], { 'db-data': {} });
+    assert.notEqual(planned.code, 0, planned.stderr);
+    const [, name] =
+      /external: true, name: '(\w+)'/.exec(planned.stderr) ?? assert.fail(planned.stderr);
+    const shared = await deploy({}, ['db-data:/data'], { 'db-data': { external: true, name } });
+    assert.equal(shared.code, 0, shared.stderr);
+    const backup = await containerOf(engine, 'backup');
+    assert.equal(await engine.inside(backup, 'cat', '/data/rows'), 'row\nrow');
+  },
+);
