@@ -208,3 +208,40 @@ test('routes that loop, or that lose their tokens, are named', () =>
       'routes x.test and y.test redirect to each other',
     ]);
   }));
+
+test("[OWN4] a second stack does not start the same database on the first one's external or NFS volume unasked", async () => {
+  const nfs = { driver_opts: { type: 'nfs', o: 'addr=192.0.2.1', device: ':/db' } };
+  for (const volume of [{ external: true }, nfs])
+    await inCluster(async (cluster) => {
+      const db = { image: 'pg:1', volumes: ['d:/d'] };
+      const dangers = async (services: object) =>
+        (
+          await planDeploy(cluster, stack({ services, volumes: { d: volume } }, 'staging'))
+        ).dangers?.map(({ text }) => text) ?? [];
+      const scaled = { image: 'worker', volumes: ['d:/d'], deploy: { replicas: 2 } };
+      const web = {
+        image: 'web',
+        volumes: ['d:/d'],
+        'x-skein': { routes: ['a.example.com:80'] },
+      };
+      const backup = { image: 'backup', volumes: ['d:/d'], depends_on: ['db'] };
+      await deployStack(
+        cluster,
+        stack({ services: { db, scaled, web, backup }, volumes: { d: volume } }),
+      );
+      assert.match(
+        String(await dangers({ db: { ...db, image: 'pg:2', environment: { A: 'b' } } })),
+        /^service staging_db would write to .* together with service shop_db, which runs the same program/,
+      );
+      for (const services of [
+        { db: { ...db, command: 'dump' } },
+        { db: { ...db, volumes: ['d:/d:ro'] } },
+        { db: { ...db, volumes: ['d:/other'] } },
+        { other: db },
+        { scaled },
+        { backup, db: { image: 'pg:1' } },
+        { web: { ...web, 'x-skein': { routes: ['b.example.com:80'] } } },
+      ])
+        assert.deepEqual(await dangers(services), [], JSON.stringify(services));
+    });
+});
