@@ -185,6 +185,12 @@ describe('volume jobs', { skip: whyNoCopies(), concurrency: true }, () => {
       );
     assert.equal(readFileSync(join(copy, 'file'), 'utf8'), 'newer');
 
+    const former = await a.engine.create('data.skein-y-former');
+    assert.deepEqual(await heldCopies(a.engine.directory), []);
+    writeFileSync(join(former.path, 'file'), 'older');
+    const [setAside] = await heldCopies(a.engine.directory);
+    assert.deepEqual([setAside?.name, setAside?.directory], ['data', 'y-former']);
+
     // An older leader sends neither a history nor a stamp.
     await transfer(a, b, CAPTURE);
     assert.deepEqual(

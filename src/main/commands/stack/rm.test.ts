@@ -17,6 +17,7 @@ import type { Init } from '../../../shared/wire/runtime.ts';
 import { CommandError } from '../../cli/command-error.ts';
 import { FakeTerminal, openControlSocket } from '../../cli/testing/control-socket.ts';
 import { Channel } from '../../cluster/rpc/client.ts';
+import { HeldCopy } from '../../../shared/wire/gen/volume_jobs.ts';
 import { realEnv } from '../../env.ts';
 import { imageRecords, IMAGES } from '../../workloads/images/stored.ts';
 import { backupStates } from '../../workloads/volumes/backup-state.ts';
@@ -66,7 +67,9 @@ function specOf(name: string, stack: string, mounted: Mounted): ServiceSpec {
 async function openLab(t: TestContext) {
   const abilities = ['previews', 'file-copies'].map((name) => ({ type: FACTS.mounts, name }));
   const engine = { plugins: [DOCKER, ...abilities] };
+  let held: readonly HeldCopy[] = [];
   const socket = await openControlSocket({
+    reports: { copiesOf: () => held },
     nodes: [Node.create({ id: M1.nodeId, status: ready, description: { hostname: 'm1', engine } })],
   });
   const { store } = socket;
@@ -101,6 +104,7 @@ async function openLab(t: TestContext) {
     releases: channel.service('Releases'),
     socket,
     faults,
+    holds: (copies: Init<HeldCopy>[]) => void (held = copies.map((each) => HeldCopy.create(each))),
     claim: (stack: string) => channel.service('Previews').ClaimPreview({ stack }),
     isPreview: (stack: string) => store.view((view) => isPreview(view, stack)),
     onDisk: () => [...disk.keys()].toSorted(),
@@ -395,6 +399,26 @@ test('[VAPI74] it fails while a node that is up has not reported', async (t) => 
     lab.rm('--volumes', 'shop'),
     /node w1: the node has not reported its volumes/,
   );
+});
+
+test('[VAPI74] it fails while a node has set-aside data that no record names', async (t) => {
+  const lab = await openLab(t);
+  await lab.volume('shop_data', 'shop', {});
+  lab.holds([
+    { name: 'shop_data', directory: 'lost-former' },
+    { name: 'other_data', directory: 'lost-former' },
+  ]);
+  const left = /volume shop_data: node m1 has .*"docker volume rm shop_data\.skein-lost-former"/;
+  await assert.rejects(lab.rm('--volumes', '--yes', 'shop'), left);
+  await assert.rejects(lab.rm('--volumes', '--yes', 'shop'), left);
+  lab.holds([{ name: 'other_data', directory: 'lost-former' }]);
+  await lab.rm('--volumes', '--yes', 'shop');
+  assert.deepEqual(lab.onDisk(), []);
+
+  // Nobody carries out the order to delete recorded data, so this node must not be awaited.
+  await lab.volume('shop_moved', 'shop', { setAside: [{ place: W1, directory: 'known-former' }] });
+  lab.holds([{ name: 'shop_moved', directory: 'known-former' }]);
+  await lab.rm('--volumes', '--yes', 'shop');
 });
 
 test("[PRV6] a preview's written directories and pushed images go too, and its record goes last", async (t) => {

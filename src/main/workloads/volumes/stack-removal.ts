@@ -3,6 +3,7 @@ import { nodeNames } from '../../../shared/client/diagnosis/diagnosis.ts';
 import { hasMountAbility } from '../../../shared/model/data/mount-labels.ts';
 import { ANONYMOUS } from '../../../shared/model/data/node-data.ts';
 import { operationTitle } from '../../../shared/model/data/volume-moves.ts';
+import { directoryVolumeName, FORMER_SUFFIX } from '../../../shared/model/data/volumes.ts';
 import { isEngineNode, reportsVolumes } from '../../../shared/model/nodes/engines.ts';
 import { isAlive } from '../../../shared/model/states.ts';
 import { durationMs } from '../../../shared/model/time.ts';
@@ -157,6 +158,23 @@ class StackRemoval {
     );
   }
 
+  /** A manager that has returned to a snapshot knows nothing of later moves. The plan did not list their data, so it stays. */
+  #unrecordedData(view: View, name: string): string[] {
+    const known = [
+      ...volumeRecords.find(view, name).flatMap(({ value }) => value.setAside),
+      ...volumeDiscards.find(view, name).map(({ value }) => value),
+    ];
+    return [...view.nodes.all()].flatMap((node) =>
+      (this.#context.reports.copiesOf(node.id) ?? [])
+        .filter((held) => held.name === name && held.directory.endsWith(FORMER_SUFFIX))
+        .filter((held) => known.every(({ directory }) => directory !== held.directory))
+        .map(
+          ({ directory }) =>
+            `volume ${name}: node ${placeOf(node).hostname} has set-aside data that the cluster has no record of. Run "docker volume rm ${directoryVolumeName(name, directory)}" there`,
+        ),
+    );
+  }
+
   async #removeVolume(name: string): Promise<void> {
     const { store, nodes } = this.#context;
     const records = store.head((view) => volumeRecords.find(view, name));
@@ -164,6 +182,8 @@ class StackRemoval {
       .operation;
     if (operation !== undefined)
       return void this.#left.push(`volume ${name}: it is ${operationTitle(operation)}`);
+    const unrecorded = store.head((view) => this.#unrecordedData(view, name));
+    if (unrecorded.length > 0) return void this.#left.push(...unrecorded);
     for (const [nodeId, recordId] of placesOf(nodes, this.#stack, name, records)) {
       const node = store.view((view) => view.nodes.get(nodeId));
       if (node === undefined) {

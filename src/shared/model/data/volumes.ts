@@ -59,6 +59,9 @@ export const DEFAULT_MAX_PAUSE_MS = 10_000;
 export const directoryVolumeName = (name: string, directory: string): string =>
   `${name}.skein-${directory}`;
 
+/** Ends the ID of the directory with the data that a move or a failover has left on the former home. */
+export const FORMER_SUFFIX = '-former';
+
 /** The directory on a volume's home in which it is captured. */
 export const mirrorDirectory = (recordId: string): string => `capture-${recordId}`;
 

@@ -98,7 +98,7 @@ const affectsJobs = (change: Change): boolean =>
 
 /** Its fields go into records and commands. */
 const isWellFormed = ({ name, directory, capturedAt, stamp }: HeldCopy): boolean =>
-  /^\w[\w.-]{0,254} \w{1,64} \w{0,64}$/.test(`${name} ${directory} ${stamp?.nodeId ?? ''}`) &&
+  /^\w[\w.-]{0,254} [\w-]{1,64} \w{0,64}$/.test(`${name} ${directory} ${stamp?.nodeId ?? ''}`) &&
   Math.max(
     stamp?.number ?? 0,
     ...[capturedAt, stamp?.startedAt].map((at) => Math.abs(hostDate(at).getTime())),

@@ -7,6 +7,7 @@ import {
   newestCopyOf,
   poolDirection,
 } from '../../../../shared/model/data/volume-moves.ts';
+import { FORMER_SUFFIX } from '../../../../shared/model/data/volumes.ts';
 import { decided, takesUnknownCopy } from '../../../../shared/model/data/unknown-copies.ts';
 import {
   datedCopy,
@@ -220,7 +221,7 @@ export function committed(
     each.place?.nodeId === target?.nodeId && each.directory === directory;
   const former = SetAsideData.create({
     place: home,
-    directory: `${directoryOf(operation.id)}-former`,
+    directory: directoryOf(operation.id) + FORMER_SUFFIX,
     reason: reasonOf(operation),
     // A failover to a move's source states this time, and the leader's clock can be ahead of all hosts.
     at: timestampOf(kind === MOVE ? hostNowMs : nowMs),
