@@ -14,11 +14,11 @@ import { readState } from './state.ts';
 import type { DesiredStack } from './steps.ts';
 import { deployStack } from './testing/deploy.ts';
 
-const stack = (name: string, key: string, volume = ''): DesiredStack =>
+const stack = (name: string, key: string, volume = '', image = 'a'): DesiredStack =>
   readStack({
     name,
     files: {
-      'compose.yaml': `services: { app: { image: a, volumes: ["${key}:/d"] } }\nvolumes: { ${key}: { ${volume} } }`,
+      'compose.yaml': `services: { app: { image: ${image}, volumes: ["${key}:/d"] } }\nvolumes: { ${key}: { ${volume} } }`,
     },
   });
 
@@ -48,7 +48,7 @@ test('[OWN1] names that differ once expanded, and shares with equal options, do 
   inCluster(async (cluster) => {
     for (const volume of ['name: "{{.Service.Name}}"', 'name: nfs, driver_opts: { device: x }']) {
       await deployStack(cluster, stack('one', 'a', volume));
-      const { refusals, warnings } = await planDeploy(cluster, stack('two', 'a', volume));
+      const { refusals, warnings } = await planDeploy(cluster, stack('two', 'a', volume, 'b'));
       assert.deepEqual([refusals, warnings], [[], undefined]);
     }
   }));
