@@ -16,8 +16,8 @@ import type { DesiredStack } from '../steps.ts';
 function* missedBy(spec: ServiceSpec, lender: ServiceSpec, reports: Reports): Iterable<string> {
   const [name, source] = [spec.annotations.name, lender.annotations.name];
   const mounted = new Set(mountsOf(spec.task).map(({ target }) => cleanPath(target)));
-  for (const { kind, target } of specDataUses(lender, reports(lender))) {
-    if (kind !== 'anonymous' || mounted.has(target)) continue;
+  for (const { kind, mount, target } of specDataUses(lender, reports(lender))) {
+    if (kind !== 'anonymous' || mount !== undefined || mounted.has(target)) continue;
     yield `cannot share ${target} of service ${source} with service ${name} (volumes_from): only the image declares that volume, so ${name} runs without its data`;
     yield `In ${source}, ${namedVolumeText(source, target)}; the next plan says how to keep the data. If ${name} does not need it, add the path to its "tmpfs"`;
   }
