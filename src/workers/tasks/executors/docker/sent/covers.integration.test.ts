@@ -5,8 +5,12 @@ import * as fs from 'node:fs';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { longTest } from '../../../../../../test/support/long.ts';
+import { until } from '../../../../../../test/support/until.ts';
 import { Cancellation } from '../../../../../shared/host/tasks/cancellation.ts';
-import { Task } from '../../../../../shared/wire/gen/objects.ts';
+import { EMPTY_DIRECTORY, packArchive } from '../../../../../shared/host/file-archive.ts';
+import { partTarget } from '../../../../../shared/model/data/sent-archives.ts';
+import { STACK_LABEL } from '../../../../../shared/model/stack-names.ts';
+import { Secret, Task } from '../../../../../shared/wire/gen/objects.ts';
 import { MountType } from '../../../../../shared/wire/gen/types.ts';
 import { dockerExecutor } from '../executor.ts';
 import { IMAGE, OwnEngine, whyNoEngine } from '../testing/own-engine.ts';
@@ -69,5 +73,81 @@ longTest(
       Volumes.map(({ Name }) => Name),
       [source],
     );
+  },
+);
+
+longTest(
+  '[SENT37] a container that is running when a file is kept cannot read it',
+  { skip: (await whyNoEngine()) ?? false },
+  async () => {
+    await using engine = await OwnEngine.start();
+    const { docker, socketPath } = engine;
+    const options = { socketPath, pull: 'missing', labels: {} } as const;
+    const executor = dockerExecutor({ nodeId: 'cover2', hostname: 'a' }, options, LOG);
+    await using _ = { [Symbol.asyncDispose]: () => executor.close() };
+    const source = 'app_dir-site';
+    const here = () => [
+      process.cwd(),
+      fs.readlinkSync('/proc/thread-self/ns/mnt'),
+      fs.statSync('/').ino,
+    ];
+    const before = here();
+    let tasks = 0;
+
+    /** Starts a task of the service, whose archive has a page with this text. */
+    async function start(name: string, page: string, script: string, readonly = false) {
+      const file = { path: 'page', kind: 'file', mode: 0o644, data: Buffer.from(page) } as const;
+      const archive = Secret.create({ spec: { data: packArchive([EMPTY_DIRECTORY, file]) } });
+      const task = Task.create({
+        id: `task${++tasks}`,
+        nodeId: 'cover2',
+        serviceId: name,
+        slot: 1,
+        serviceAnnotations: { name: `app_${name}`, labels: { [STACK_LABEL]: 'app' } },
+        spec: {
+          runtime: {
+            case: 'container',
+            value: {
+              image: IMAGE,
+              command: ['sh', '-c', script],
+              mounts: [
+                { type: MountType.VOLUME, source, target: '/site', readonly, volumeOptions: {} },
+              ],
+              secrets: [
+                {
+                  secretId: page,
+                  target: { case: 'file', value: { name: partTarget('/site', 0) } },
+                },
+              ],
+            },
+          },
+        },
+      });
+      const controller = executor.controller(task, { ...NO_FILES, secret: () => archive });
+      await controller.prepare(new Cancellation());
+      await controller.start(new Cancellation());
+      return controller;
+    }
+
+    const waiting = 'until test -e /site/done; do sleep 0.1; done';
+    const readers = [
+      await start('reader', '1', `${waiting}; ${IS_HIDDEN}`, true),
+      await start('writer', '1', `echo mine >/site/page; ${waiting}; ${IS_HIDDEN}`),
+    ];
+    const { Mountpoint: data } = await docker.getVolume(source).inspect();
+    await until(
+      'the page is written',
+      30_000,
+      () => fs.readFileSync(join(data, 'page'), 'utf8') === 'mine\n',
+    );
+    // The second version brings the page back, which removes the directory, and the third keeps it again.
+    for (const page of ['2', '1', '3']) {
+      const migration = await start('migration', page, 'true');
+      await migration.wait(new Cancellation());
+      assert.equal(fs.existsSync(join(data, '.skein-sent/kept')), page !== '1');
+    }
+    fs.writeFileSync(join(data, 'done'), '');
+    for (const reader of readers) await reader.wait(new Cancellation());
+    assert.deepEqual(here(), before);
   },
 );

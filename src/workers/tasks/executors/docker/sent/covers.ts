@@ -13,6 +13,7 @@ import { isVolume } from '../../../../../shared/model/data/data.ts';
 import { localDataOf } from '../../../../../shared/model/data/pool.ts';
 import {
   mayReceiveFiles,
+  type Owner,
   STATE_DIRECTORY,
 } from '../../../../../shared/model/data/sent-archives.ts';
 import { cleanPath } from '../../../../../shared/model/tasks/docker-socket.ts';
@@ -23,13 +24,17 @@ import { baseOf, canUnpack } from './task-archives.ts';
 /** The options of each tmpfs, by its path in the container. */
 export type Covers = Readonly<Record<string, string>>;
 
+export const showsTop = (subpath = ''): boolean => posix.resolve('/', subpath) === '/';
+
+/** The tmpfs is writable and has the directory's owner, so that an entrypoint's "chown -R" succeeds. */
+export const coverOptions = ({ uid, gid }: Owner): string =>
+  `size=4k,mode=700,uid=${uid},gid=${gid}`;
+
 /** The mounts that show the top of a directory's volume. A service of any stack can mount it by its name. */
 export const coverableMounts = ({ mounts }: ContainerSpec): readonly Mount[] =>
   mounts.filter(
     (mount) =>
-      isVolume(mount) &&
-      mayReceiveFiles(mount.source) &&
-      posix.resolve('/', mount.volumeOptions?.subpath ?? '') === '/',
+      isVolume(mount) && mayReceiveFiles(mount.source) && showsTop(mount.volumeOptions?.subpath),
   );
 
 /** The covers that the container needs and lacks. */
@@ -50,10 +55,9 @@ export async function missingCovers(
     if (data === undefined || !(await canUnpack(join(volume.Mountpoint, '../../..')))) continue;
     const stats = await ifExists(lstat(join(data.path, STATE_DIRECTORY)));
     if (stats?.isDirectory() !== true) continue;
-    // It is writable and has the directory's owner, so that an entrypoint's "chown -R" succeeds.
     const base = baseOf(volume.Mountpoint, container);
     const [uid, gid] = [Math.max(0, stats.uid - base.uid), Math.max(0, stats.gid - base.gid)];
-    covers[path] = `size=4k,mode=700,uid=${uid},gid=${gid}`;
+    covers[path] = coverOptions({ uid, gid });
   }
   return covers;
 }

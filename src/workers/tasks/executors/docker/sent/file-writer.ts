@@ -6,8 +6,9 @@ import { join, posix } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import { type ArchiveEntry, parentOf } from '../../../../../shared/host/file-archive.ts';
 import { ifExists } from '../../../../../shared/host/files.ts';
-import type { Owner } from '../../../../../shared/model/data/sent-archives.ts';
+import { type Owner, STATE_DIRECTORY } from '../../../../../shared/model/data/sent-archives.ts';
 import { childrenOf } from './container-writes.ts';
+import type { Exposed } from './live-covers.ts';
 import { KEPT } from './manifest.ts';
 import { moveIn } from './move-in.ts';
 import type { OpenDirectory } from './open-directory.ts';
@@ -17,6 +18,9 @@ const SMALL_BYTES = 64 * 1024;
 const BUILT_PER_TURN = 32;
 
 type Children = ReadonlyMap<string, readonly string[]>;
+
+/** Hides `.skein-sent` from the running containers. */
+export type Hide = (exposed: Exposed) => Promise<void>;
 
 /** Its name cannot be guessed, because a web server may serve it without the rules that protect the original paths. */
 function newKeptDirectory(): string {
@@ -30,13 +34,22 @@ export class FileWriter {
   readonly #staging: string;
   readonly #base: Owner;
   readonly #keptIn = newKeptDirectory();
+  readonly #hide: Hide | undefined;
+  #hidden: Promise<void> | undefined;
   #built = 0;
 
   /**
    * @param staging an empty directory on the same file system, which no container can reach
    * @param base the host's IDs of the containers' root
    */
-  constructor(root: OpenDirectory, entries: readonly ArchiveEntry[], staging: string, base: Owner) {
+  constructor(
+    root: OpenDirectory,
+    entries: readonly ArchiveEntry[],
+    staging: string,
+    base: Owner,
+    hide?: Hide,
+  ) {
+    this.#hide = hide;
     this.#root = root;
     this.#entries = new Map(entries.map((entry) => [entry.path, entry]));
     this.#staging = staging;
@@ -69,17 +82,23 @@ export class FileWriter {
   /** Moves a container's version out of the way, and returns its new path. */
   async keep(parent: OpenDirectory, path: string): Promise<string> {
     const [kept, name] = [`${this.#keptIn}/${path}`, posix.basename(path)];
+    await (this.#hidden ??= this.#hideKeptFiles());
     await using directory = await privateDirectory(this.#root, parentOf(kept));
     await fs.rename(parent.at(name), directory.at(name));
     return kept;
   }
 
-  /** Undoes `keep`. */
+  async #hideKeptFiles(): Promise<void> {
+    await using state = await privateDirectory(this.#root, STATE_DIRECTORY);
+    await this.#hide?.({ top: await this.#root.handle.stat(), state: await state.handle.stat() });
+  }
+
+  /** Undoes `keep`. It leaves `.skein-sent`, whose removal would also remove its covers. */
   async restore(kept: string, parent: OpenDirectory): Promise<void> {
     const name = posix.basename(kept);
     await using directory = await privateDirectory(this.#root, parentOf(kept));
     await fs.rename(directory.at(name), parent.at(name));
-    for (let path = parentOf(kept); path !== ''; path = parentOf(path)) {
+    for (let path = parentOf(kept); path !== STATE_DIRECTORY; path = parentOf(path)) {
       await using above = await this.#root.descend(parentOf(path));
       if (above === undefined || !(await removeIfEmpty(above.at(posix.basename(path))))) return;
     }

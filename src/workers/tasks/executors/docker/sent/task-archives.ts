@@ -43,6 +43,7 @@ import type { Task } from '../../../../../shared/wire/gen/objects.ts';
 import { Mount, MountType, type SecretReference } from '../../../../../shared/wire/gen/types.ts';
 import { containerUser } from '../container-user.ts';
 import { overridesModes } from '../file-mounts.ts';
+import { coverRunning } from './live-covers.ts';
 import { digestOf } from './manifest.ts';
 import { type Active, SentVolume } from './sent-volume.ts';
 
@@ -168,7 +169,9 @@ export class TaskArchives {
       for (const { below, source } of place.mountPoints) {
         const stats = source === undefined ? undefined : await ifExists(stat(source));
         const isFile = stats?.isDirectory() === false;
-        await withVolume(place, cancellation, (volume) => volume.addMountPoint(below, isFile));
+        await withVolume(docker, place, cancellation, (volume) =>
+          volume.addMountPoint(below, isFile),
+        );
       }
     }
     this.#places = places;
@@ -181,7 +184,7 @@ export class TaskArchives {
     this.keptFiles.length = 0;
     for (const place of this.#places) {
       const archive = this.archiveAt(place.target);
-      await withVolume(place, cancellation, async (volume) => {
+      await withVolume(docker, place, cancellation, async (volume) => {
         const active = await activeOn(docker, place.name, cancellation);
         await this.#fill(volume, place, { container: containerId, archive, user, active });
       });
@@ -206,10 +209,10 @@ export class TaskArchives {
     if (found === undefined) return;
     const stays = hasCompleted && !isRun(this.#task.serviceAnnotations);
     for (const mount of shared) {
-      const { path, name, base } = await localPlace(docker, placeOf(mount, found));
+      const place = await localPlace(docker, placeOf(mount, found));
       const signal = AbortSignal.timeout(LEAVE_LOCK_MS);
-      await using volume = await SentVolume.open(path, { isReadOnly: false, base }, signal);
-      await volume.leave(found.Id, stays ? undefined : () => activeOn(docker, name));
+      await using volume = await openVolume(docker, place, signal);
+      await volume.leave(found.Id, stays ? undefined : () => activeOn(docker, place.name));
     }
   }
 
@@ -304,14 +307,29 @@ async function localPlace(
   return { ...place, path: data?.path ?? place.path, isLocal: data !== undefined };
 }
 
+const openVolume = (
+  docker: Docker,
+  { path, name, base }: Place,
+  signal: AbortSignal,
+): Promise<SentVolume> =>
+  SentVolume.open(
+    path,
+    {
+      isReadOnly: name.startsWith(UNPACKED_VOLUME_PREFIX),
+      base,
+      hide: (exposed) => coverRunning(docker, name, exposed),
+    },
+    signal,
+  );
+
 async function withVolume(
+  docker: Docker,
   place: Place,
   cancellation: Cancellation,
   work: (volume: SentVolume) => Promise<void>,
 ): Promise<void> {
-  const options = { isReadOnly: place.name.startsWith(UNPACKED_VOLUME_PREFIX), base: place.base };
   try {
-    await using volume = await SentVolume.open(place.path, options, cancellation.signal);
+    await using volume = await openVolume(docker, place, cancellation.signal);
     await work(volume);
   } catch (error) {
     if (cancellation.cancelled) throw new CancelledError();
