@@ -79,6 +79,8 @@ export class SimulatedEngine {
   amend: (task: Task) => Task = (task) => task;
   /** Called when a mount has created its volume. */
   onCreate: (mount: Mount) => void = () => undefined;
+  /** Called when a running container gets its stop signal, before its end is reported. */
+  onStop: (container: Container) => void = () => undefined;
   readonly #around: EngineContext;
   #created = 0;
   #hasDiskFailed = false;
@@ -260,6 +262,7 @@ export class SimulatedEngine {
     }
     if (isRemoved || task.desiredState >= TaskState.SHUTDOWN) {
       return () => {
+        if (container.isRunning) this.onStop(container);
         container.isRunning = false;
         this.#set(container, TaskState.SHUTDOWN);
       };

@@ -568,9 +568,13 @@ test('[BIND34] a task waits while its file cannot be copied, also under a new le
   assert.deepEqual(found, ['ana']);
 });
 
-test('[BIND30] [BIND37] the task of a state file waits for a node that is down, also during the copy', async () => {
-  for (const isDraining of [false, true]) {
-    const { running, pass, set, home, errors, found } = await withCopiedFile({ file: STATE_FILE });
+test('[BIND30] [BIND37] [BIND39] the task of a changed file waits for a node that is down, also during the copy', async () => {
+  const cases = [STATE_FILE, 'rw:./db.json'].flatMap((file) => [
+    { file, isDraining: false },
+    { file, isDraining: true },
+  ]);
+  for (const { file, isDraining } of cases) {
+    const { cluster, running, pass, set, home, errors, found } = await withCopiedFile({ file });
     const { engine } = running();
     errors.set(home, 'the node is down');
     if (isDraining) await set(home, DRAIN);
@@ -578,6 +582,7 @@ test('[BIND30] [BIND37] the task of a state file waits for a node that is down, 
     await pass(120);
     await set(home, DRAIN);
     assert.deepEqual(found, []);
+    assert.match(cluster.stage.store.view((view) => heldBy(view, home)).join(), /db\.json/);
     errors.clear();
     engine.isCutOff = false;
     await pass(60);
@@ -620,11 +625,35 @@ test('[BIND15] [BIND36] a state file that several tasks may use at once is not c
   }
 });
 
-test('[BIND35] no task waits for a file whose node is down, and the file stays on record', async () => {
-  const { running, pass, home, errors, found, recorded } = await withCopiedFile();
+test('[BIND35] replicas do not wait for a file whose node is down, and the file stays on record', async () => {
+  const { cluster, running, pass, home, errors, recorded } = await withCopiedFile({ replicas: 2 });
   errors.set(home, 'the node is down');
   running().engine.isCutOff = true;
   await pass(120);
+  const elsewhere = cluster.runsOn('db').filter(({ id }) => id !== home);
+  assert.deepEqual([elsewhere.length, recorded()], [2, [home]]);
+});
+
+test('[BIND39] a changed file does not hold up a failover, and stays on record', async () => {
+  const { cluster, running, pass, home, other, errors, found, recorded } = await withCopiedFile({
+    mounts: [DATA],
+  });
+  errors.set(home, 'the node is down');
+  running().engine.isCutOff = true;
+  await pass(120);
+  assert.equal(
+    cluster.stage.store.view((view) => whyTiedDown(view, volumeRecords.all(view))),
+    undefined,
+  );
+  cluster.engines.find(({ id }) => id === other)?.volumes.set('data', 'copied');
+  await cluster.write((tx) => {
+    for (const { id, value } of volumeRecords.all(tx))
+      volumeRecords.update(tx, id, {
+        ...value,
+        home: value.home && { ...value.home, nodeId: other, hostname: other },
+      });
+  });
+  await pass(30);
   assert.deepEqual([found, recorded()], [['sent'], [home]]);
 });
 

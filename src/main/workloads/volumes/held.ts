@@ -12,6 +12,7 @@ import type { Transaction } from '../../cluster/store/transaction.ts';
 import type { View } from '../../cluster/store/view.ts';
 import { nodesOfMachine } from './machines.ts';
 import { fileTiesOf } from './node-data/file-copies.ts';
+import { lostFilesOf } from './node-data/file-moves.ts';
 import { placeOf, volumeDiscards, volumeRecords } from './stored.ts';
 
 const hasCopyElsewhere = (view: View, record: VolumeRecord, nodeId: string): boolean =>
@@ -38,7 +39,7 @@ function heldVolumes(view: View, nodeId: string): readonly string[] {
 /** Without their node, the services would start with the files as they were sent. */
 function heldFiles(view: View, nodeId: string): readonly string[] {
   const ties = [...view.services.all()]
-    .flatMap(({ spec }) => fileTiesOf(view, spec))
+    .flatMap(({ spec }) => [...fileTiesOf(view, spec), ...lostFilesOf(view, spec)])
     .filter(({ copy }) => copy.nodeId === nodeId);
   return [...new Set(ties.map(({ file, copy }) => printable(`${file.name} (at ${copy.path})`)))];
 }

@@ -1,4 +1,4 @@
-/** A Skein worker with its disk: it also reports its volumes, carries out orders, and gives images their VOLUME. */
+/** A Skein worker with its disk: it also reports its volumes, carries out orders, and gives images their VOLUME. A single file is one more volume there. */
 import { createHash } from 'node:crypto';
 import { StoreError } from '../../../../src/main/cluster/store/transaction.ts';
 import {
@@ -6,6 +6,7 @@ import {
   DATA_FROM_LABEL,
   VOLUMES_FROM_LABEL,
 } from '../../../../src/shared/model/data/node-data.ts';
+import { keptVersionsOf } from '../../../../src/shared/model/data/mount-labels.ts';
 import { EPOCH_LABEL, RECORD_LABEL } from '../../../../src/shared/model/data/volume-guard.ts';
 import { FACTS } from '../../../../src/shared/model/nodes/facts.ts';
 import { RpcError } from '../../../../src/shared/rpc/errors.ts';
@@ -13,7 +14,7 @@ import { SentChanges } from '../../../../src/shared/wire/gen/consequences.ts';
 import { TaskMounts } from '../../../../src/shared/wire/gen/mounts.ts';
 import type { Task } from '../../../../src/shared/wire/gen/objects.ts';
 import { Mount, MountType, NodeStatusState } from '../../../../src/shared/wire/gen/types.ts';
-import type { VolumeOrder } from '../../../../src/shared/wire/gen/volumes.ts';
+import { FilePart, type VolumeOrder } from '../../../../src/shared/wire/gen/volumes.ts';
 import { imageOf } from '../../releases/shop.ts';
 import { type Container, mountsOf, type SimulatedEngine } from '../engine.ts';
 import type { JobRunner } from '../job-runner.ts';
@@ -41,6 +42,9 @@ export type Place = {
 
 const hasImageVolume = (task: Task): boolean => imageOf(task).startsWith('with-volume');
 
+/** Whether this name on a host's disk is that of a single file. */
+export const isFile = (name: string): boolean => name.startsWith('./');
+
 function withMount(task: Task, mount: Mount): Task {
   const { runtime } = task.spec;
   if (runtime?.case !== 'container') return task;
@@ -59,7 +63,7 @@ export class Host {
   readonly #writes: Writes;
   /** By volume: its stack label, which its copies on other hosts get too. */
   readonly #stacks: Map<string, string>;
-  /** By task: the mount of its image's VOLUME. */
+  /** By task: the mount of its image's VOLUME, or of its single file. */
   readonly #imageMounts = new Map<string, Mount>();
   #report: () => void = () => undefined;
   #hangUp: () => void = () => undefined;
@@ -72,7 +76,10 @@ export class Host {
     this.#stacks = stacks;
     engine.isSkein = true;
     engine.stopMs = 500;
-    engine.plugins = [{ type: FACTS.mounts, name: 'previews' }];
+    engine.plugins = ['previews', 'files', 'file-copies'].map((name) => ({
+      type: FACTS.mounts,
+      name,
+    }));
     engine.onCreate = ({ source, volumeOptions }) =>
       void stacks.set(source, volumeOptions?.labels[STACK_LABEL] ?? '');
     engine.amend = (task) => {
@@ -134,6 +141,8 @@ export class Host {
   /** Call it just before the container starts. */
   mount(container: Container): void {
     if (hasImageVolume(container.task)) this.#mountImageVolume(container);
+    for (const { name } of keptVersionsOf(container.task.spec))
+      this.#attach(container, Mount.create({ source: name, target: TARGET }));
     for (const { source, volumeOptions } of mountsOf(container.task)) {
       const { [RECORD_LABEL]: recordId, [EPOCH_LABEL]: epoch } = volumeOptions?.labels ?? {};
       if (recordId === undefined || epoch === undefined) continue;
@@ -152,9 +161,15 @@ export class Host {
       ? inherited
       : createHash('sha256').update(id).digest('hex');
     const [kept] = mountsOf(container.task);
-    const mount = kept ?? Mount.create({ type: MountType.VOLUME, source, target: TARGET });
+    this.#attach(
+      container,
+      kept ?? Mount.create({ type: MountType.VOLUME, source, target: TARGET }),
+    );
+  }
+
+  #attach(container: Container, mount: Mount): void {
     if (!this.engine.volumes.has(mount.source)) this.engine.volumes.set(mount.source, 'empty');
-    this.#imageMounts.set(id, mount);
+    this.#imageMounts.set(container.task.id, mount);
     container.task = withMount(container.task, mount);
   }
 
@@ -162,9 +177,19 @@ export class Host {
     return this.#writes.lastIn(this.engine.volumes.get(name)) !== undefined;
   }
 
+  /** Returns the function to call once the leader has a report of what these volumes hold now. */
+  #onReported(names: readonly string[]): () => void {
+    const writes = names.flatMap(
+      (name) => this.#writes.lastIn(this.engine.volumes.get(name)) ?? [],
+    );
+    return () => {
+      for (const write of writes) write.isReported = true;
+    };
+  }
+
   #volumes() {
     return [...this.engine.volumes.keys()]
-      .filter((name) => !ANONYMOUS.test(name) || this.#isWritten(name))
+      .filter((name) => !isFile(name) && (!ANONYMOUS.test(name) || this.#isWritten(name)))
       .map((name) => ({
         name,
         stack: this.#stacks.get(name) ?? '',
@@ -179,6 +204,10 @@ export class Host {
     return [...this.engine.containers.keys()].flatMap((taskId) => {
       const volume = this.#imageMounts.get(taskId)?.source;
       if (volume === undefined) return [];
+      if (isFile(volume)) {
+        const changedFiles = this.#isWritten(volume) ? [{ target: TARGET, path: volume }] : [];
+        return TaskMounts.create({ taskId, changedFiles });
+      }
       const writtenVolumes = this.#isWritten(volume) ? [{ target: TARGET, volume }] : [];
       const anonymousTargets = [TARGET];
       return TaskMounts.create({ taskId, anonymousTargets, isWatched: true, writtenVolumes });
@@ -212,7 +241,9 @@ export class Host {
       const volumes = this.#volumes();
       const tasks = this.#taskMounts().filter((each) => isNews(each.taskId, each));
       if (isNews('', volumes)) nodeVolumes.ask(this.id, 'Report', { volumes }).catch(broken.reject);
-      if (tasks.length > 0) mounts.ask(this.id, 'Report', { tasks }).catch(broken.reject);
+      if (tasks.length === 0) return;
+      const names = tasks.flatMap(({ taskId }) => this.#imageMounts.get(taskId)?.source ?? []);
+      mounts.ask(this.id, 'Report', { tasks }).then(this.#onReported(names), broken.reject);
     };
     const follow = async (): Promise<void> => {
       for (;;) this.#complete(await orders.next());
@@ -228,21 +259,36 @@ export class Host {
 
   #complete(order: VolumeOrder, attempt = 1): void {
     const { world, nodeVolumes } = this.#manager;
-    const answer = (outcome: object): void =>
+    const answer = (outcome: object, examined: readonly string[] = []): void =>
       void nodeVolumes
         .ask(this.id, 'CompleteOrder', { ...outcome, id: order.id })
-        .catch(world.fail);
+        .then(this.#onReported(examined), world.fail);
     world.after(world.upTo(1000), () => {
       const isInUse = this.engine.running.some(
         ({ task }) => mountsOf(task)[0]?.source === order.name,
       );
       if (isInUse && attempt < IN_USE_ATTEMPTS) return this.#complete(order, attempt + 1);
-      if (!this.engine.isCutOff) return answer(this.#carryOut(order));
+      if (!this.engine.isCutOff)
+        return answer(this.#carryOut(order), order.archive && [order.archive.volume]);
       world.after(ORDER_TIMEOUT_MS, () => answer({ error: 'the node did not respond' }));
     });
   }
 
-  #carryOut({ name, recordId, archive }: VolumeOrder): object {
+  /** Earlier changes stay beside the file. */
+  #writeFile({ name: path, data }: FilePart): FilePart {
+    const { volumes } = this.engine;
+    const earlier = volumes.get(path);
+    if (earlier !== undefined) volumes.set(`${path}.replaced-${earlier}`, earlier);
+    volumes.set(path, Buffer.from(data).toString());
+    return FilePart.create({ path });
+  }
+
+  #carryOut({ name, recordId, archive, readFile, writeFile }: VolumeOrder): object {
+    if (writeFile !== undefined) return { file: this.#writeFile(writeFile) };
+    if (readFile !== undefined) {
+      const data = this.engine.volumes.get(readFile.path);
+      return { file: data && FilePart.create({ data: Buffer.from(data), isLast: true }) };
+    }
     if (archive !== undefined) {
       if (!this.engine.volumes.has(archive.volume)) return { error: 'no such volume' };
       const hasWrites = this.#isWritten(archive.volume);

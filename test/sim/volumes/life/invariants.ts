@@ -4,22 +4,15 @@
  */
 import assert from 'node:assert/strict';
 import type { Found } from '../../../../src/main/status/problems/source.ts';
-import { type Harm, isExcused } from '../../../support/excused-harms.ts';
+import { isExcused } from '../../../support/excused-harms.ts';
 import type { World } from '../../world.ts';
 import { type Container, mountsOf } from '../engine.ts';
 import type { Host, Place } from './host.ts';
-import type { Kind, Part, Project } from './project.ts';
+import type { Part, Project } from './project.ts';
 import type { Write, Writes } from './writes.ts';
 
 /** How long a problem may take to say that a task has started without its data. */
 const PROBLEM_MS = 60_000;
-/** Only these kinds may be left on a lost node without a command, and these problems must then say so. */
-const LOSSES: Partial<Record<Kind, { readonly harm: Harm; readonly code: string }>> = {
-  'a sent directory': {
-    harm: 'a task starts on another node without what a container wrote to a sent directory',
-    code: 'volume-diverged',
-  },
-};
 
 /** What a question that the user has answered says about a volume's writes. It also holds for those that are made while it is carried out. */
 export type Statement = {
@@ -91,17 +84,20 @@ export class Invariants {
     for (const place of places) this.#named.add(titleOf(place));
   }
 
-  write(host: Host, container: Container): void {
+  write(host: Host, container: Container, isStopping = false): Write | undefined {
     const { world, project, writes } = this.#around;
     const part = project.partOf(container.task.serviceAnnotations.name);
     const [mount] = mountsOf(container.task);
-    if (part === undefined || mount === undefined || mount.readonly || part.isQuiet) return;
+    if (part === undefined || mount === undefined || mount.readonly || part.isQuiet)
+      return undefined;
+    if (part.savesAtStop !== isStopping) return undefined;
     const { volumes } = host.engine;
     const write = writes.add(part, mount.source, volumes.get(mount.source), world.time.nowMs());
     const stale = this.#stale.get(container);
     write.isGivenUp = stale !== undefined;
     write.isDoomed = stale?.deletes === true;
     volumes.set(mount.source, write.mark);
+    return write;
   }
 
   /** The first invariant. */
@@ -125,10 +121,24 @@ export class Invariants {
       const text =
         `${service} starts on ${host.id} with ${found.size === 0 ? 'empty' : 'older'} data (${part.kind}): it lacks ` +
         `${rangeOf(missed)}, which ${holders.map(titleOf).join(', ') || 'a backup'} has`;
-      const loss = LOSSES[part.kind];
-      assert.ok(loss && isExcused(loss.harm), `${text}, and the user has not agreed to that`);
+      const isUnknown =
+        (part.isPrivate || part.kind === 'a sent directory') &&
+        holders.every((place) => !place.host.isUp) &&
+        !writes
+          .in(...missed.map(({ mark }) => mark))
+          .values()
+          .some(({ isReported }) => isReported);
+      assert.ok(
+        isUnknown &&
+          isExcused(
+            'a task starts elsewhere without a first write that its node had not reported when it failed',
+          ),
+        `${text}, and the user has not agreed to that`,
+      );
       world.note(`suspicious: ${text}`);
-      this.#suspicions.push({ part, text, untilMs: world.nowMs + PROBLEM_MS });
+      count(`a start without an unreported write (${part.kind})`);
+      // Only a directory that is filled again is listed before its node is back.
+      if (!part.isPrivate) this.#suspicions.push({ part, text, untilMs: world.nowMs + PROBLEM_MS });
       for (const write of missed) write.isGivenUp = true;
       this.#markStale(part, false, (other) => other !== host);
     }
@@ -141,7 +151,7 @@ export class Invariants {
     this.#suspicions = this.#suspicions.filter(({ part, text, untilMs }) => {
       const problem = problems.find(
         ({ code, name }) =>
-          code === LOSSES[part.kind]?.code && (name === part.name || project.partOf(name) === part),
+          code === 'volume-diverged' && (name === part.name || project.partOf(name) === part),
       );
       if (problem !== undefined) count(`a start that ${problem.code} explains (${part.kind})`);
       else assert.ok(world.nowMs < untilMs, `${text}, and no problem has said so`);

@@ -1,5 +1,6 @@
 /** A cluster with a stack whose tasks write marks, and the checks that run while time passes. */
 import { ANONYMOUS } from '../../../../src/shared/model/data/node-data.ts';
+import { TaskState } from '../../../../src/shared/wire/gen/types.ts';
 import { alone } from '../../leader/alone.ts';
 import type { Choices } from '../../leader/choices.ts';
 import { imageOf } from '../../releases/shop.ts';
@@ -17,6 +18,7 @@ import { Writes } from './writes.ts';
 
 const TICK_MS = 1000;
 const WRITE_EVERY_TICKS = 3;
+const REPORT_DELAY_MS = 500;
 
 export class Life {
   readonly world: World;
@@ -49,6 +51,7 @@ export class Life {
     }));
     const backups = (): readonly string[] => this.target.ids;
     this.invariants = new Invariants({ world, project, writes, hosts, backups, count });
+    for (const host of hosts) host.engine.onStop = (container) => this.#stop(host, container);
     cluster.onStart = (engine, container) => {
       for (const host of hosts) if (host.engine === engine) this.#start(host, container);
     };
@@ -98,6 +101,21 @@ export class Life {
     host.report();
     this.#readProblems();
     if (user === 'job' || user === 'run') later(2000, () => engine.complete(container));
+  }
+
+  #stop(host: Host, container: Container): void {
+    const { world, cluster } = this;
+    const { task } = container;
+    const write = this.invariants.write(host, container, true);
+    if (task.desiredState !== TaskState.REMOVE) {
+      // A node reports the last writes before the end, but in another call. The next task must not depend on their order.
+      return void world.after(world.upTo(REPORT_DELAY_MS), () => host.report());
+    }
+    host.report();
+    // As with "docker compose down", a removal gives up an anonymous volume that has no data yet.
+    const isRemoved = cluster.service(task.serviceAnnotations.name)?.id !== task.serviceId;
+    if (isRemoved && write?.part.kind === "an image's VOLUME" && write.parent === undefined)
+      write.isGivenUp = true;
   }
 
   #tick(count: number): void {

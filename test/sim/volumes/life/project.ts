@@ -7,6 +7,7 @@ import {
   originText,
 } from '../../../../src/shared/model/data/sent-archives.ts';
 import { containerOf, withContainer, withTask } from '../../../../src/shared/spec/edit.ts';
+import type { MountOptions } from '../../../../src/shared/stack/compose/mount-options.ts';
 import { readStack } from '../../../../src/shared/stack/in-memory.ts';
 import type { ServiceSpec } from '../../../../src/shared/wire/gen/specs.ts';
 import { Mount, MountType } from '../../../../src/shared/wire/gen/types.ts';
@@ -23,6 +24,7 @@ export const KINDS = [
   'with options',
   "an image's VOLUME",
   'a sent directory',
+  'a single file',
 ] as const;
 export type Kind = (typeof KINDS)[number];
 
@@ -39,6 +41,8 @@ export class Part {
   isProtected = false;
   /** Whether its writers have nothing to write. */
   isQuiet = false;
+  /** Whether its writers write only when they are stopped. */
+  savesAtStop = false;
 
   constructor(key: string, kind: Kind) {
     this.key = key;
@@ -48,6 +52,7 @@ export class Part {
   /** An image's volume has a random name instead. */
   get name(): string {
     if (this.kind === 'a sent directory') return `${STACK}_dir-${this.key}`;
+    if (this.kind === 'a single file') return `./${this.key}.json`;
     return this.#isForeign ? this.key : `${STACK}_${this.key}`;
   }
 
@@ -56,15 +61,20 @@ export class Part {
     return this.#isForeign || this.kind === 'made by hand';
   }
 
+  /** Whether only one service can reach it. */
+  get isPrivate(): boolean {
+    return this.kind === "an image's VOLUME" || this.kind === 'a single file';
+  }
+
   get #isForeign(): boolean {
     return this.kind === 'external' || this.kind === 'with options';
   }
 
-  /** Only one service can reach an image's volume, and a directory without a writer is no volume. */
+  /** A directory without a writer is no volume. */
   drawUsers(random: Choices): void {
     const withWriter: User[][] = [['writer'], ['writer', 'reader'], ['writer', 'job']];
     const without: User[][] = [['reader'], ['reader', 'job'], ['job']];
-    if (this.kind === "an image's VOLUME") this.users = ['writer'];
+    if (this.isPrivate) this.users = ['writer'];
     else if (this.kind === 'a sent directory') this.users = random.pick(withWriter);
     else this.users = random.pick([...withWriter, ...without, ['reader']]);
   }
@@ -72,6 +82,12 @@ export class Part {
   serviceOf(user: User, tag: string): object {
     if (this.kind === "an image's VOLUME")
       return { image: `with-volume:${tag}`, restart: 'always' };
+    if (this.kind === 'a single file')
+      return {
+        image: `${user}:${tag}`,
+        restart: 'always',
+        secrets: [{ source: this.key, target: TARGET }],
+      };
     const source = this.kind === 'a sent directory' ? `./${this.key}` : this.key;
     return {
       image: `${user}:${tag}`,
@@ -102,6 +118,18 @@ function withSentDirectories(spec: ServiceSpec): ServiceSpec {
   return withContainer(spec, { mounts });
 }
 
+/** Makes each secret a writable file with content that Git tracks, as the CLI does when it has read the file. */
+const singleFilesOf = (spec: ServiceSpec, part: Part | undefined): readonly MountOptions[] =>
+  part?.kind === 'a single file'
+    ? [
+        {
+          service: spec.annotations.name,
+          target: TARGET,
+          file: { kept: { name: part.name, writes: true, isState: false } },
+        },
+      ]
+    : [];
+
 export class Project {
   readonly parts: readonly [Part, Part, Part];
   /** The stack's own volume that a release adds while a removal waits for its answer. */
@@ -114,6 +142,7 @@ export class Project {
     for (const part of this.parts.slice(0, 2)) {
       part.drawUsers(random);
       part.isQuiet = part.kind === 'a sent directory' && random.chance(60);
+      part.savesAtStop = part.isPrivate && random.chance(40);
     }
   }
 
@@ -135,18 +164,25 @@ export class Project {
 
   /** A stack with only a tool that mounts the volume, as from a profile. */
   toolFor(part: Part): DesiredStack {
-    assert.notEqual(part.kind, "an image's VOLUME");
+    assert.ok(!part.isPrivate);
     return this.#read({ [`run-${part.key}`]: part.serviceOf('run', '1') });
   }
 
   #read(services: object): DesiredStack {
     const volumes = Object.fromEntries(this.parts.map((part) => [part.key, part.declaration]));
-    const files = { 'compose.yaml': JSON.stringify({ services, volumes }) };
+    const secrets = Object.fromEntries(this.parts.map(({ key }) => [key, { file: 'sent.json' }]));
+    const files = {
+      'compose.yaml': JSON.stringify({ services, volumes, secrets }),
+      'sent.json': '{ "users": [] }',
+    };
     const stack = readStack({ name: STACK, files });
     // The simulated engines have no network drivers.
     const specs = stack.services.map((spec) =>
       withTask(withSentDirectories(spec), { networks: [] }),
     );
-    return { ...stack, networks: [], services: specs };
+    const mountOptions = specs.flatMap((spec) =>
+      singleFilesOf(spec, this.partOf(spec.annotations.name)),
+    );
+    return { ...stack, networks: [], services: specs, mountOptions };
   }
 }

@@ -40,7 +40,7 @@ const EXPECTED = [
   'volume rm of set-aside data',
 ];
 
-test('[VOL5] [VOL13] [VMOV120] [VAPI72] [VAPI75] [BAK83] in the life of a volume, no task starts on older data and none disappears unannounced', async (t) => {
+test('[VOL5] [VOL13] [BIND39] [BIND40] [BIND41] [VMOV120] [VAPI72] [VAPI75] [BAK83] in the life of a volume, no task starts on older data and none disappears unannounced', async (t) => {
   const total = new Map<string, number>();
   for (let seed = 1n; seed <= SEEDS; seed += 1n) {
     const { failure, counts } = await playSeed(seed);

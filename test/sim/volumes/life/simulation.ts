@@ -13,7 +13,7 @@ import type { Listen } from '../../trace.ts';
 import { EPOCH_MS, errorOf, World } from '../../world.ts';
 import { specOf } from '../cluster.ts';
 import { mountsOf } from '../engine.ts';
-import type { Host } from './host.ts';
+import { type Host, isFile } from './host.ts';
 import { Life } from './life.ts';
 import { STACK } from './project.ts';
 
@@ -96,12 +96,12 @@ class Run {
     while (this.#life.invariants.awaitsProblem);
   }
 
-  /** The host with an image's volume stays down for minutes, and nobody does anything. */
+  /** The host with an image's volume or a single file stays down for minutes, and nobody does anything. */
   async #longOutage(): Promise<void> {
     const { world, count } = this.#life;
     const host = this.#living.find(({ engine }) =>
       engine.running.some(({ task }) =>
-        mountsOf(task).some(({ source }) => ANONYMOUS.test(source)),
+        mountsOf(task).some(({ source }) => ANONYMOUS.test(source) || isFile(source)),
       ),
     );
     if (host === undefined) return;
@@ -259,7 +259,7 @@ class Run {
     'a rollback': () => this.#life.user.rollBack(),
     'a run': async () => {
       const part = this.#part();
-      return part.kind !== "an image's VOLUME" && this.#life.user.run(part);
+      return !part.isPrivate && this.#life.user.run(part);
     },
     'writes begin': async () => {
       const quiet = this.#life.project.parts.filter(({ isQuiet }) => isQuiet);

@@ -22,6 +22,7 @@ import { Code, RpcError } from '../../../../src/shared/rpc/errors.ts';
 import { containerOf } from '../../../../src/shared/spec/edit.ts';
 import { ServiceSpec } from '../../../../src/shared/wire/gen/specs.ts';
 import type { NamedVolume } from '../../../../src/shared/wire/gen/volumes.ts';
+import { isFile } from './host.ts';
 import type { Life } from './life.ts';
 import type { Statement } from './invariants.ts';
 import { type Part, STACK, STACK_LABEL } from './project.ts';
@@ -64,9 +65,19 @@ export class User {
 
   async deploy({ crashes = false, atomic = false } = {}): Promise<void> {
     const { project, world } = this.#life;
-    const onNote = (text: string): void => world.note(`deploy: ${text}`);
+    const onNote = (text: string): void => {
+      world.note(`deploy: ${text}`);
+      this.#acceptDanger(text);
+    };
     const options = { ...OPTIONS, atomic, prune: true, acceptsDangers: true, onNote };
     await deployStack(this.#client, project.nextRelease(crashes), options);
+  }
+
+  /** "Service NAME may start with your FILE, without what a removed service had written to it." */
+  #acceptDanger(text: string): void {
+    const { project, invariants } = this.#life;
+    const part = project.parts.find(({ name }) => text.includes(`may start with your ${name},`));
+    if (part !== undefined) invariants.note({ part, covers: () => true, isCarriedOut: () => true });
   }
 
   async rollBack(): Promise<void> {
@@ -193,6 +204,7 @@ export class User {
 
   /**
    * "These volumes will be deleted, with their standby copies and set-aside data." The help adds that external volumes stay.
+   * Written files stay on their nodes, but the next stack does not get them.
    * @param beforeAnswer what happens between the question and its answer
    */
   async removeStackWithData(beforeAnswer: () => Promise<void>): Promise<void> {
@@ -200,8 +212,12 @@ export class User {
     this.#life.world.note(`the removal lists ${plan.volumes.join() || 'nothing'}`);
     const names = plan.volumes.filter((name) => !this.#external.has(name));
     await beforeAnswer();
+    const files = this.#life.project.parts.map(({ name }) => name).filter(isFile);
     await this.#announce(
-      this.#about(names, { covers: this.#isIn(names), deletes: true }),
+      [
+        ...this.#about(names, { covers: this.#isIn(names), deletes: true }),
+        ...this.#about(files, { covers: () => true }),
+      ],
       async () => {
         const { notes, left } = await removeStackWithData(
           this.#client,

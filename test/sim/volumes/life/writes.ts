@@ -10,6 +10,8 @@ export type Write = {
   readonly parent: Write | undefined;
   /** By the true time: when it was written, or when a task last returned to it. */
   sinceMs: number;
+  /** The leader has learned that the data with this write is no longer as it was sent or created. */
+  isReported: boolean;
   /** A command or a problem has said that tasks will not see it. */
   isGivenUp: boolean;
   /** A command has said that it will be deleted. */
@@ -23,7 +25,16 @@ export class Writes {
   add(part: Part, volume: string, data: string | undefined, nowMs: number): Write {
     const mark = `${part.key}${this.#all.length + 1}`;
     const parent = this.lastIn(data);
-    const write = { mark, part, volume, parent, sinceMs: nowMs, isGivenUp: false, isDoomed: false };
+    const write = {
+      mark,
+      part,
+      volume,
+      parent,
+      sinceMs: nowMs,
+      isReported: false,
+      isGivenUp: false,
+      isDoomed: false,
+    };
     this.#byData.set(mark, write);
     this.#all.push(write);
     return write;

@@ -1,5 +1,6 @@
 /** Which earlier task has the anonymous volumes that a task continues with (ANON1 to ANON3, ANON7, ANON8). */
 import { asksForOverlap } from '../../../../shared/model/data/data-sharing.ts';
+import { keptVersionsOf } from '../../../../shared/model/data/mount-labels.ts';
 import { isEngineNode } from '../../../../shared/model/nodes/engines.ts';
 import { staysOnWatchedHost } from '../../../../shared/model/data/host-watchers.ts';
 import {
@@ -34,7 +35,7 @@ const ROLLED_BACK: ReadonlySet<UpdateStatusUpdateState | undefined> = new Set([
 ]);
 
 /** A node reports a task's last writes before its end, but in another call. */
-const REPORT_MS = 1000;
+export const REPORT_MS = 1000;
 
 export const hasAnonymousVolumes = (view: View, service: Service): boolean =>
   anonymousVolumesOf(view, service, { ofAnyImage: true }).length > 0;
@@ -42,13 +43,15 @@ export const hasAnonymousVolumes = (view: View, service: Service): boolean =>
 const mayHoldVolumes = (row: TaskRow): boolean =>
   row.desiredState < TaskState.REMOVE && hasStarted(row);
 
-/** The task of a slot that must outlive the history limit, because it holds the volumes or names the watched host. */
+/** The task of a slot that must outlive the history limit, because it holds the volumes, may have written a file, or names the watched host. */
 export const volumeHolderIn = (
   view: View,
   service: Service,
   rows: readonly TaskRow[],
 ): TaskRow | undefined =>
-  hasAnonymousVolumes(view, service) || staysOnWatchedHost(service.spec)
+  hasAnonymousVolumes(view, service) ||
+  keptVersionsOf(service.spec.task).some(({ writes }) => writes) ||
+  staysOnWatchedHost(service.spec)
     ? newestFirst(rows).find(mayHoldVolumes)
     : undefined;
 

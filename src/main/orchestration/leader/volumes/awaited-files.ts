@@ -1,13 +1,13 @@
-/** The changed files that a task must get from another node before it starts (BIND34 to BIND36). */
+/** The changed files that a task must get from another node before it starts (BIND34 to BIND36, BIND39, BIND40). */
 import { concurrencyOf } from '../../../../shared/model/data/data-sharing.ts';
 import {
   hasMountAbility,
   type KeptVersion,
   keptVersionsOf,
 } from '../../../../shared/model/data/mount-labels.ts';
-import { isWanted } from '../../../../shared/model/states.ts';
+import { hasEnded, isWanted } from '../../../../shared/model/states.ts';
 import { millisOf } from '../../../../shared/model/time.ts';
-import type { Node } from '../../../../shared/wire/gen/objects.ts';
+import type { Node, Service } from '../../../../shared/wire/gen/objects.ts';
 import type { ServiceSpec } from '../../../../shared/wire/gen/specs.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
 import type { TaskRow, View } from '../../../cluster/store/view.ts';
@@ -21,9 +21,12 @@ import {
   copiesFiles,
   followsTask,
   isSoleUser,
+  lostFilesOf,
 } from '../../../workloads/volumes/node-data/file-moves.ts';
-import { newestFirst } from '../services/core/tasks.ts';
+import { lastReportMs, newestFirst } from '../services/core/tasks.ts';
+import { REPORT_MS } from './anonymous.ts';
 import { hasStarted } from './evidence.ts';
+import { hasOtherDataLeft } from './left-anonymous.ts';
 
 /** The tasks of all services that mount this version of a file. */
 export const tasksWithFile = (view: View, secretId: string): readonly TaskRow[] => {
@@ -37,10 +40,21 @@ export const tasksWithFile = (view: View, secretId: string): readonly TaskRow[] 
 const knowsCopies = (node: Node | undefined): boolean =>
   node !== undefined && hasMountAbility(node, 'file-copies');
 
+/** The files on failed nodes that the slot waits for. A failover leaves them behind, and so has a task that started elsewhere. */
+export function awaitedLostFilesOf(view: View, service: Service, slot: number): readonly FileTie[] {
+  return lostFilesOf(view, service.spec).filter(({ copy: { nodeId } }) => {
+    const rows = newestFirst(view.tasks.bySlot(service.id, slot));
+    const last = rows.findIndex(hasStarted);
+    const isCurrent = last < 0 || rows.slice(0, last + 1).some((row) => row.nodeId === nodeId);
+    return isCurrent && !hasOtherDataLeft(view, service, slot, nodeId);
+  });
+}
+
 /** The copy on another node that a task must get before it starts. */
 export function awaitedCopyOf(view: View, row: TaskRow, file: KeptVersion): FileTie | undefined {
-  const spec = view.services.get(row.serviceId)?.spec;
-  if (spec === undefined) return undefined;
+  const service = view.services.get(row.serviceId);
+  if (service === undefined) return undefined;
+  const { spec } = service;
   const isTied = staysWith(view, spec, file);
   const copies = isTied ? reachableCopiesOf(view, spec, file) : changedCopiesOf(view, file);
   if (copies.length === 0 || !(isTied ? isSoleUser : followsTask)(view, spec, file))
@@ -50,8 +64,12 @@ export function awaitedCopyOf(view: View, row: TaskRow, file: KeptVersion): File
   const copy =
     copies.find(({ nodeId }) => nodeId === last?.nodeId) ?? (isAlone ? copies.at(-1) : undefined);
   if (copy === undefined || copy.nodeId === row.nodeId) return undefined;
-  // A file that ties its service is awaited even while its node is down.
-  const takesPart = isTied ? knowsCopies : copiesFiles;
+  const isAwaitedWhileDown =
+    isTied ||
+    awaitedLostFilesOf(view, service, row.slot).some(
+      (lost) => lost.file.secretId === file.secretId && lost.copy.nodeId === copy.nodeId,
+    );
+  const takesPart = isAwaitedWhileDown ? knowsCopies : copiesFiles;
   if (![copy, row].every(({ nodeId }) => takesPart(view.nodes.get(nodeId)))) return undefined;
   const present = copies.filter(({ nodeId }) => nodeId === row.nodeId);
   const hasArrived = present.some(({ since }) => millisOf(since) >= row.createdAtMs);
@@ -59,6 +77,18 @@ export function awaitedCopyOf(view: View, row: TaskRow, file: KeptVersion): File
     other.nodeId === row.nodeId && isWanted(other) && other.desiredState > TaskState.READY;
   const isShared = present.length > 0 && tasksWithFile(view, file.secretId).some(isInUse);
   return hasArrived || isShared ? undefined : { file, copy };
+}
+
+/** When it is known what the slot's last task has written as it stopped on another node; Infinity while it is stopping. */
+export function lastFileWritesKnownAtMs(view: View, row: TaskRow): number | undefined {
+  if (row.slot === 0 || !keptVersionsOf(row.shared().spec).some(({ writes }) => writes))
+    return undefined;
+  const last = newestFirst(view.tasks.bySlot(row.serviceId, row.slot)).find(hasStarted);
+  if (last === undefined || last.nodeId === row.nodeId) return undefined;
+  const node = view.nodes.get(last.nodeId);
+  if (!copiesFiles(node)) return undefined;
+  if (hasEnded(last)) return lastReportMs(last) + REPORT_MS;
+  return isWanted(last) ? undefined : Infinity;
 }
 
 export const awaitedFileOf = (view: View, row: TaskRow): FileTie | undefined =>

@@ -26,7 +26,7 @@ import { CAUSE_WORDS } from '../../../../shared/model/tasks/task-cause.ts';
 import { volumeHolderIn } from './anonymous.ts';
 import { withKeptAddress } from './address-pin.ts';
 import { withHolders } from './holder-pin.ts';
-import { withFileTies } from './file-pin.ts';
+import { withFileTies, withLostFiles } from './file-pin.ts';
 
 /** The nodes that have a task's data; undefined if it has none yet. */
 export function homesOf(view: View, claimant: Claimant): readonly string[] | undefined {
@@ -36,10 +36,14 @@ export function homesOf(view: View, claimant: Claimant): readonly string[] | und
 
 /** The pin of the named volumes, narrowed to the host that has the directories and the changed files. */
 export const dataPinOf = (view: View, claimant: Claimant): Pin =>
-  [withDirectories, withFileTies, withHolders, withWatchedHost, withKeptAddress].reduce(
-    (pin, rule) => rule(view, claimant, pin),
-    pinOf(view, claimant),
-  );
+  [
+    withDirectories,
+    withFileTies,
+    withLostFiles,
+    withHolders,
+    withWatchedHost,
+    withKeptAddress,
+  ].reduce((pin, rule) => rule(view, claimant, pin), pinOf(view, claimant));
 
 function withDirectories(view: View, claimant: Claimant, ofVolumes: Pin): Pin {
   const [tie, ...others] = tiesOf(view, claimant);

@@ -1,4 +1,4 @@
-/** Keeps a task on the node that has what was written to its sent files (BIND12, BIND30). */
+/** Keeps a task on the node that has what was written to its sent files (BIND12, BIND30, BIND39). */
 import { constraintTest } from '../../../../shared/model/placement/constraints.ts';
 import { type KeptVersion, keptVersionsOf } from '../../../../shared/model/data/mount-labels.ts';
 import {
@@ -12,6 +12,7 @@ import type { Node, Service } from '../../../../shared/wire/gen/objects.ts';
 import type { TaskRow, View } from '../../../cluster/store/view.ts';
 import {
   changedCopiesOf,
+  type FileTie,
   fileTiesOf,
   staysWith,
   waysToUntie,
@@ -19,6 +20,7 @@ import {
 import { isMovable } from '../../../workloads/volumes/node-data/file-moves.ts';
 import { nodesText } from '../../../workloads/volumes/node-data/find-sources.ts';
 import { couldNotPrepare, newestFirst } from '../services/core/tasks.ts';
+import { awaitedLostFilesOf } from './awaited-files.ts';
 import { narrow, nowhere, type Pin } from './pin.ts';
 import type { Claimant } from '../../../../shared/model/data/data.ts';
 import { hasEnded, isWanted } from '../../../../shared/model/states.ts';
@@ -58,6 +60,19 @@ const leadOf = ({ name }: KeptVersion, home: Node): string =>
 const STILL_SERVING =
   'The old task may still be serving and writing to the file, so repair or restart that node. A copy is complete only after that task has stopped. ';
 
+const waysOut = (view: View, tie: FileTie, home: Node): string =>
+  (mayStillRunTasks(home) ? STILL_SERVING : '') + waysToUntie(view, tie);
+
+/** Lets the only replica run nowhere while the node with its changed file is down. */
+export function withLostFiles(view: View, task: Claimant, pin: Pin): Pin {
+  const hasFiles = pin.problem === '' && keptVersionsOf(task.spec).length > 0;
+  const service = hasFiles ? view.services.get(task.serviceId) : undefined;
+  const tie = service && awaitedLostFilesOf(view, service, task.slot).at(-1);
+  const home = view.nodes.get(tie?.copy.nodeId ?? '');
+  if (tie === undefined || home === undefined) return pin;
+  return nowhere(`${leadOf(tie.file, home)}. ${waysOut(view, tie, home)}`);
+}
+
 /** Narrows a pin to the node on which the service's state files have been changed, unless they can follow a task that has to leave (BIND36). */
 export function withFileTies(view: View, task: Claimant, pin: Pin): Pin {
   const hasFiles = keptVersionsOf(task.spec).length > 0;
@@ -74,7 +89,7 @@ export function withFileTies(view: View, task: Claimant, pin: Pin): Pin {
     const mustLeave = isOnlyDrained(home) || near === undefined;
     if (mustLeave && isMovable(view, spec, tie)) continue;
     const lead = leadOf(tie.file, home);
-    const ways = (mayStillRunTasks(home) ? STILL_SERVING : '') + waysToUntie(view, tie);
+    const ways = waysOut(view, tie, home);
     if (!isAvailable(home) && !outlastsDrain) return nowhere(`${lead}. ${ways}`);
     const apart = `${lead}, while its other data or its group is elsewhere. ${ways}`;
     result = narrow(result, [home.id], lead, apart);

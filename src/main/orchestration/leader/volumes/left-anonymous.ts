@@ -44,6 +44,17 @@ export function dataHomesOf(
   });
 }
 
+/** Whether the slot and its group have data that must not stay behind, and all of that is on other nodes. */
+export function hasOtherDataLeft(
+  view: View,
+  service: Service,
+  slot: number,
+  nodeId: string,
+): boolean {
+  const homes = dataHomesOf(view, service, slot, (other) => !mayStayBehind(view, other));
+  return homes.length > 0 && !homes.some((id) => isSameMachine(view, nodeId, id));
+}
+
 function verdictOn(view: View, kept: AnonymousRecord): 'keep' | 'wait' | 'leave' | 'forget' {
   const service = view.services.get(kept.serviceId);
   const record = volumeRecordOf(view, kept);
@@ -54,10 +65,7 @@ function verdictOn(view: View, kept: AnonymousRecord): 'keep' | 'wait' | 'leave'
   if (homeNodesOf(view, record).some(isAlive)) return 'keep';
   const isNeeded = view.tasks.bySlot(service.id, kept.slot).some(isWanted);
   if (!isNeeded || record.staysDuringDrain || !mayStayBehind(view, record)) return 'wait';
-  const { nodeId } = record.home;
-  const homes = dataHomesOf(view, service, kept.slot, (other) => !mayStayBehind(view, other));
-  const hasLeft = homes.length > 0 && !homes.some((id) => isSameMachine(view, nodeId, id));
-  return hasLeft ? 'leave' : 'wait';
+  return hasOtherDataLeft(view, service, kept.slot, record.home.nodeId) ? 'leave' : 'wait';
 }
 
 export function anonymousVolumesLeftBehind({ store, env, log }: Leading): Controller {

@@ -21,6 +21,7 @@ import { volumeOf } from '../../../workloads/volumes/moves/begin.ts';
 import {
   type BoundSlot,
   taskGroupOf,
+  slotsMovingWith,
   slotsOfAll,
   type Volume,
 } from '../../../workloads/volumes/moves/groups.ts';
@@ -35,6 +36,7 @@ import {
   isGivenUp,
 } from '../../../../shared/model/nodes/node-status.ts';
 import { isSameMachine } from '../../../workloads/volumes/machines.ts';
+import { awaitedLostFilesOf } from './awaited-files.ts';
 import { dataHomesOf } from './left-anonymous.ts';
 
 const CHECK_EVERY_MS = 15_000;
@@ -78,6 +80,10 @@ function isRefillDue(view: View, volume: Volume, nowMs: number): boolean {
     homeNodesOf(view, record).every(({ status }) => status.state === NodeStatusState.DOWN) &&
     nowMs >= millisOf(record.unconfirmed?.since) + REJOIN_MS &&
     taskGroupOf(view, volume).every(({ value }) => value.operation === undefined) &&
+    // On another node, the directory would draw these tasks away from their files.
+    slotsMovingWith(view, [volume]).every(
+      ({ service, slot }) => awaitedLostFilesOf(view, service, slot).length === 0,
+    ) &&
     slots.some((slot) => mayLeaveHome(view, slot, record, nowMs))
   );
 }

@@ -337,7 +337,7 @@ test('[BIND11] a plan says where a directory is, or that it is created', async (
   assert.match(await plan(['/srv/one']), /^warning: .*on node b, although it may be on node c/);
 });
 
-test('[BIND12] [BIND13] [BIND14] a changed file draws its task back, and is not lost without a word', async () => {
+test('[BIND12] [BIND13] [BIND14] [BIND39] a changed file draws its task back, and is not lost without a word', async () => {
   await using lab = await open();
   const { store } = lab.cluster;
   const first = await lab.deploy(specOf('web', [], { file: ['rw:./a.conf', 'v1'] }));
@@ -361,7 +361,9 @@ test('[BIND12] [BIND13] [BIND14] a changed file draws its task back, and is not 
   const second = await lab.place('web');
   assert.equal(second.outcome, first.outcome);
   await Promise.all([lab.end(first.id), lab.end(second.id), lab.down(first.outcome)]);
-  const third = await lab.place('web');
+  assert.match((await lab.place('web')).outcome, /file \.\/a\.conf, which is on node . \(down\)/);
+  const labels = { [BIND_LABEL]: 'unpinned' };
+  const third = await lab.deploy(specOf('web', [], { file: ['rw:./a.conf', 'v1'], labels }));
   assert.match(third.outcome, /^[abc]$/);
   await lab.start(third.id);
   assert.match((await problems())[0]!.reason, /lacks the changes to \.\/a\.conf/);

@@ -16,10 +16,15 @@ import type { Node } from '../../../../shared/wire/gen/objects.ts';
 import type { ServiceSpec } from '../../../../shared/wire/gen/specs.ts';
 import type { Transaction } from '../../../cluster/store/transaction.ts';
 import type { TaskRow, View } from '../../../cluster/store/view.ts';
-import { changedCopiesOf, type FileTie, reachableCopiesOf, staysWith } from './file-copies.ts';
+import {
+  changedCopiesOf,
+  changedFilesOf,
+  type FileTie,
+  reachableCopiesOf,
+  staysWith,
+} from './file-copies.ts';
 import { mountsRecordOf, serviceMountsRecords, updateMountsRecord } from './stored.ts';
 
-/** No task waits for the file of a node that has failed, so that a failover goes ahead. */
 export const copiesFiles = (node: Node | undefined): boolean =>
   node !== undefined && hasMountAbility(node, 'file-copies') && !isNodeOrEngineDown(node);
 
@@ -28,6 +33,15 @@ export const followsTask = (view: View, spec: ServiceSpec, file: KeptVersion): b
   spec.mode?.case === 'replicated' &&
   bindModeOf(spec) !== 'unpinned' &&
   !staysWith(view, spec, file);
+
+/** The files that would follow the only replica, if their nodes were not down. */
+export const lostFilesOf = (view: View, spec: ServiceSpec): readonly FileTie[] =>
+  changedFilesOf(view, spec).filter(
+    ({ file, copy }) =>
+      concurrencyOf(spec) <= 1 &&
+      followsTask(view, spec, file) &&
+      isNodeOrEngineDown(view.nodes.get(copy.nodeId)),
+  );
 
 const reachesAnyNode = (view: View, { nodeId }: FileCopy): boolean =>
   copiesFiles(view.nodes.get(nodeId)) &&

@@ -17,6 +17,7 @@ import { anonymousDataOf, bindRecords, staysWithBinds, writtenTargetsOf } from '
 import { isRun } from '../../../../shared/model/services/runs.ts';
 import { printable } from '../../../../shared/restic/output.ts';
 import { fileTiesOf } from './file-copies.ts';
+import { lostFilesOf } from './file-moves.ts';
 import { reportedDataOf } from '../locate.ts';
 import { keepsWrites } from '../../../../shared/model/data/sent-masks.ts';
 import { isWatched, keptMountsOf, keptSlotsOf } from './kept-volumes.ts';
@@ -51,7 +52,8 @@ export function listServiceData(view: View): ServiceData[] {
     const directories = directoriesOf(view, service);
     const targets = anonymousDataOf(view, service);
     const keptFiles = keptFilesOf(view, service);
-    const stateFiles = fileTiesOf(view, service.spec).map(({ file, copy: { nodeId } }) => ({
+    const ties = [...fileTiesOf(view, service.spec), ...lostFilesOf(view, service.spec)];
+    const stateFiles = ties.map(({ file, copy: { nodeId } }) => ({
       path: printable(file.name),
       hostname: view.nodes.get(nodeId)?.description?.hostname ?? nodeId,
       nodeIds: [nodeId],

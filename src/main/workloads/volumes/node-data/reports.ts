@@ -61,15 +61,17 @@ export function believeMounts(
   }
   for (const found of tasks) {
     const row = tx.tasks.get(found.taskId);
-    const service = tx.services.get(row?.serviceId ?? '');
-    if (row?.nodeId !== nodeId || !service) continue;
+    if (row?.nodeId !== nodeId) continue;
+    // A program may first write its file when its service is stopped or removed.
+    believeChangedFiles(tx, { row, found }, newId, nowMs());
+    const service = tx.services.get(row.serviceId);
+    if (!service) continue;
     if (hasLostData(tx, { row, service, found })) noteLoss(tx, row);
     // A service that is being stopped gets its data back at its next start.
     believeWrites(tx, { row, service, found }, { newId, nowMs });
     if (row.desiredState === TaskState.REMOVE) continue;
     believeBinds(tx, { row, service, found }, newId);
     believeImageVolumes(tx, { row, service, found }, newId);
-    believeChangedFiles(tx, { row, service, found }, newId, nowMs());
     noteKeptFiles(tx, found);
     noteDatabases(tx, found);
   }
@@ -148,13 +150,14 @@ function believeBinds(tx: Transaction, { row, service, found }: Report, newId: (
 /** Only the versions that the service has, or can roll back to, are remembered. */
 function believeChangedFiles(
   tx: Transaction,
-  { row, service, found }: Report,
+  { row, found }: Omit<Report, 'service'>,
   newId: () => string,
   nowMs: number,
 ): void {
   if (found.changedFiles.length === 0) return;
-  const { nodeId } = row;
-  const known = mountsRecordOf(tx, service.id)?.changedFiles ?? [];
+  const { nodeId, serviceId } = row;
+  const service = tx.services.get(serviceId);
+  const known = mountsRecordOf(tx, serviceId)?.changedFiles ?? [];
   const added = possibleDataUses(claimantOf(row)).flatMap(({ target, file, key }) => {
     const path = found.changedFiles.find((each) => each.target === target)?.path;
     if (file === undefined || path === undefined) return [];
@@ -172,6 +175,8 @@ function believeChangedFiles(
   const others = known.filter(
     (copy) => copy.nodeId !== nodeId || added.every(({ secretId }) => secretId !== copy.secretId),
   );
+  if (service === undefined)
+    return updateMountsRecord(tx, serviceId, { changedFiles: [...others, ...added] }, newId);
   forgetFormerCopies(
     tx,
     added.map(({ key }) => key),
@@ -180,7 +185,7 @@ function believeChangedFiles(
     .flatMap((spec) => (spec === undefined ? [] : keptVersionsOf(spec.task)))
     .map(({ secretId }) => secretId);
   const changedFiles = [...others, ...added].filter(({ secretId }) => versions.includes(secretId));
-  updateMountsRecord(tx, service.id, { changedFiles }, newId);
+  updateMountsRecord(tx, serviceId, { changedFiles }, newId);
 }
 
 function believeImageVolumes(
