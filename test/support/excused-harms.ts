@@ -5,7 +5,7 @@
  */
 const EXCUSED_HARMS = [
   'a task starts elsewhere without a first write that its node had not reported when it failed',
-  'an update leaves an anonymous volume behind, and is no dangerous change',
+  "a service with Swarm's defaults leaves an anonymous volume behind",
   "further replicas of a service with Swarm's defaults get separate data",
 ] as const;
 

@@ -124,7 +124,7 @@ export class Application {
     const { consequences } = await cluster.during(
       new Calls('Consequences', [service]).ask('operator', 'ListConsequences', { specs: [spec] }),
     );
-    this.#checks.noteWarnings(consequences);
+    this.#checks.noteWarnings(spec, consequences);
     await cluster.deploy(name, options);
   }
 

@@ -1,9 +1,11 @@
 /** What must hold whenever a container of the application starts. It uses neither the data model nor the leader's rules. */
 import assert from 'node:assert/strict';
 import type { Commit } from '../../../src/main/cluster/store/transaction.ts';
+import { hasComposeDefaults } from '../../../src/shared/model/compose-defaults.ts';
 import { millisOf } from '../../../src/shared/model/time.ts';
 import type { Consequence } from '../../../src/shared/wire/gen/consequences.ts';
 import type { Service, Task } from '../../../src/shared/wire/gen/objects.ts';
+import type { ServiceSpec } from '../../../src/shared/wire/gen/specs.ts';
 import {
   NodeStatusState,
   TaskState,
@@ -56,19 +58,22 @@ export class SharedData {
   }
 
   /** The user answers yes to each dangerous change. Nobody is asked about the other warnings. */
-  noteWarnings(consequences: readonly Consequence[]): void {
+  noteWarnings({ annotations }: ServiceSpec, consequences: readonly Consequence[]): void {
     for (const consequence of consequences) {
       const { data, text, dangerous } = consequence;
       this.#cluster.world.note(`warning: ${text}`);
       const harm = this.#harmOf(consequence);
-      if (harm !== undefined && (dangerous || isExcused(harm)))
+      if (
+        harm !== undefined &&
+        (dangerous || (!hasComposeDefaults(annotations) && isExcused(harm)))
+      )
         this.#excused.add(data.replace(/.*\//, ''));
     }
   }
 
   #harmOf({ code, text }: Consequence): Harm | undefined {
     if (code === 'discarded')
-      return 'an update leaves an anonymous volume behind, and is no dangerous change';
+      return "a service with Swarm's defaults leaves an anonymous volume behind";
     return !this.#isLabelled && text.includes('separate')
       ? "further replicas of a service with Swarm's defaults get separate data"
       : undefined;

@@ -67,7 +67,7 @@ test('[ANON28] a removal warns about exactly the volumes that a plain prune dele
   assert.equal(textOf('remove', ['old'], true), '');
 });
 
-test('[CHG23] an update that discards data is a danger, unless the service is built', () => {
+test("[CHG23] an update that discards data is a danger, unless the service is built and has Swarm's defaults", () => {
   const mounts = [{ type: MountType.VOLUME, target: '/data' }];
   const { spec: pulled } = Service.create({
     spec: {
@@ -77,12 +77,14 @@ test('[CHG23] an update that discards data is a danger, unless the service is bu
     },
   });
   const built = withOrigin(pulled, { commit: '', dirty: false, committedMs: 0, builtMs: 1 });
-  for (const spec of [pulled, built]) {
+  const labels = { ...built.annotations.labels, 'com.skein.defaults': 'compose' };
+  const ofCompose = { ...built, annotations: { ...built.annotations, labels } };
+  for (const spec of [pulled, built, ofCompose]) {
     const facts = { ...specFacts([Service.create({ spec })]), nodeIdsOf: () => ['n1'] };
     const change = PlannedChange.create({ specs: [withContainer(spec, { image: 'a:2' })] });
     assert.deepEqual(
       consequences(facts, change).map(({ code, dangerous }) => [code, dangerous]),
-      [['discarded', spec === pulled]],
+      [['discarded', spec !== built]],
     );
   }
 });

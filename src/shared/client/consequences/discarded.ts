@@ -1,5 +1,6 @@
 /** Data in anonymous volumes, which goes with its container unless it is kept (ANON4). */
 import { isJob } from '../../model/checks/service-checks.ts';
+import { hasComposeDefaults } from '../../model/compose-defaults.ts';
 import { type DataUse, isWithin, dataKindOf } from '../../model/data/data.ts';
 import { replacesRunningTasks } from '../../model/services/dirty.ts';
 import {
@@ -205,8 +206,9 @@ export function* discarded(update: Update): Iterable<Finding> {
   const { facts, stored, after } = update;
   const effect = stored && taskCount(stored.spec) > 0 ? effectOf(update, stored.spec) : undefined;
   if (stored !== undefined && effect !== undefined) {
-    // Each deploy replaces the containers of a built service, and a prompt on every deploy would be ignored (CHG23).
-    const dangerous = storedImageOf(stored.spec.task) === undefined && !originOf(stored.spec);
+    // Each deploy replaces the containers of a built service, and Swarm discards their volumes without asking (CHG23).
+    const isBuilt = storedImageOf(stored.spec.task) !== undefined || Boolean(originOf(stored.spec));
+    const dangerous = !isBuilt || hasComposeDefaults(stored.spec.annotations);
     for (const finding of lostVolumes(facts, stored, effect)) yield { ...finding, dangerous };
   }
   if (stored !== undefined) yield* ofWritten(update, stored);
