@@ -301,6 +301,23 @@ test("[CHG15] [SENT13] [SENT9] replacing a container's file is dangerous, and a 
   assert.match((await rollback()).dangers.join(), /has written: a, new\/b, tree\./);
 });
 
+test("[SENT38] a rollback fails while a container's version has not returned", async (t) => {
+  const { laptop, volume, rollback, requireFilesBack, state } = await openSentLab(t);
+  laptop.write({ a: '1' });
+  await laptop.deploy();
+  volume.write({ a: 'real' });
+  laptop.write({ a: '2' });
+  await laptop.deploy();
+  await requireFilesBack();
+  state.skipsFiles = true;
+  await rollback();
+  await assert.rejects(requireFilesBack(), /versions of a are still in .*service restart shop_web/);
+  state.skipsFiles = false;
+  await volume.move();
+  await requireFilesBack();
+  assert.deepEqual(volume.files(), { a: 'real' });
+});
+
 test('[REM28] [CHG15] a change that no node can check is dangerous, and new ignored files wait', async (t) => {
   const { laptop, volume, state } = await openSentLab(t);
   laptop.write({ '../.gitignore': 'data\n', a: '1' });

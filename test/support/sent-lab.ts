@@ -12,6 +12,7 @@ import { planStack } from '../../src/main/cli/deploy/stack-plan.ts';
 import { FakeTerminal, openControlSocket } from '../../src/main/cli/testing/control-socket.ts';
 import { apply } from '../../src/shared/client/deploy/apply/apply.ts';
 import { planDeploy } from '../../src/shared/client/deploy/plan/plan.ts';
+import { requireFilesBack } from '../../src/shared/client/deploy/rollback/kept-files.ts';
 import type { Plan } from '../../src/shared/client/deploy/steps.ts';
 import { unpackArchive } from '../../src/shared/host/file-archive.ts';
 import { ARCHIVES_LABEL, archivesOf } from '../../src/shared/model/data/sent-archives.ts';
@@ -62,7 +63,7 @@ async function openCluster(t: TestContext) {
   const data = join(root, 'volume/_data');
   fs.mkdirSync(data, { recursive: true, mode: 0o755 });
   const open = () => SentVolume.open(data, { isReadOnly: false, base: ME }, t.signal);
-  const state = { isLeaderOlder: false, isNodeDown: false };
+  const state = { isLeaderOlder: false, isNodeDown: false, skipsFiles: false };
   const engine = {
     labels: { [ARCHIVES_LABEL]: 'true' },
     plugins: [{ type: FACTS.mounts, name: 'previews' }],
@@ -92,7 +93,7 @@ async function openCluster(t: TestContext) {
 
   async function startTask(): Promise<void> {
     const [parts, stored] = [archivesOf(containerOf(service().spec)).get('/app'), secrets()];
-    if (parts === undefined) return;
+    if (parts === undefined || state.skipsFiles) return;
     await using volume = await open();
     await volume.update({
       container: `c${(count += 1)}`,
@@ -184,6 +185,8 @@ export async function openSentLab(t: TestContext) {
       return checkout(lab, directory);
     },
     volume: { ...directoryAt(data), backUp, move: () => backUp()() },
+    requireFilesBack: () =>
+      withCluster(lab.socket.path, (cluster) => requireFilesBack(cluster, 'shop')),
     rollback: () =>
       release(lab, (cluster) => {
         const owner = { label: DOCKER_LABEL, value: 'shop' } as const;

@@ -8,6 +8,7 @@ import {
   ReleaseDriver,
   type ReleaseView,
 } from '../../../shared/client/deploy/driver.ts';
+import { requireFilesBack } from '../../../shared/client/deploy/rollback/kept-files.ts';
 import { ReleaseError, RolloutError } from '../../../shared/client/deploy/failures.ts';
 import type { LockOptions, StackLock } from '../../../shared/client/deploy/apply/lock.ts';
 import { resuming } from '../../../shared/client/deploy/apply/resume.ts';
@@ -147,7 +148,10 @@ export class LockedStack {
   }
 
   async rollBack(number: number | undefined): Promise<void> {
-    await this.#finish(await this.#drive((driver) => driver.rollBack(number)));
+    const driven = await this.#drive((driver) => driver.rollBack(number));
+    const check = () => requireFilesBack(this.#cluster, this.#lock.stack);
+    if (!this.#flags.detach) await resuming(this.#cluster, check, this.#lock);
+    await this.#finish(driven);
   }
 
   async #drive<T>(

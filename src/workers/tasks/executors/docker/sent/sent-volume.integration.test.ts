@@ -7,14 +7,18 @@ import { test, type TestContext } from 'node:test';
 import { zstdCompressSync } from 'node:zlib';
 import {
   type ArchiveEntry,
+  outlineOf,
   packArchive,
   parentOf,
   unpackArchive,
 } from '../../../../../shared/host/file-archive.ts';
+import { fc } from '../../../../../../test/support/fast-check.ts';
+import { RUNS_LONG } from '../../../../../../test/support/long.ts';
 import { FakeEngine, whyNoDisk } from '../../../../volumes/testing/fake-engine.ts';
-import { SentVolume, type Update } from './sent-volume.ts';
+import { type Active, SentVolume, type Update } from './sent-volume.ts';
 import { claimOf } from './task-archives.ts';
 
+type Names = readonly string[] | Active;
 type Files = Readonly<Record<string, string>>;
 
 const ME = { uid: process.getuid?.() ?? 0, gid: process.getgid?.() ?? 0 };
@@ -42,7 +46,8 @@ const runAs = (service: string, uid: number, writes: boolean) => {
 };
 
 /** A container has the name of its service, unless a test says otherwise. */
-const activeOf = (names: readonly string[]) => new Map(names.map((name) => [name, name]));
+const activeOf = (names: Names): Active =>
+  'get' in names ? names : new Map(names.map((name) => [name, name]));
 
 const file = (path: string, size = 0) => [path, 'file', 0o644, size];
 
@@ -56,7 +61,7 @@ function open(t: TestContext, pooled?: string) {
   let clock = 0;
   type Start = Partial<Update['task']> & Partial<Pick<Update, 'claim' | 'isRun' | 'container'>>;
   /** Resolves with the content of the kept files. @param active services with a running container */
-  async function start(files: Files, options: Start = {}, active: readonly string[] = []) {
+  async function start(files: Files, options: Start = {}, active: Names = []) {
     clock += 1;
     const { service = 'web', createdMs = clock, specVersion = clock, isRun = false } = options;
     await using opened = await volume();
@@ -85,7 +90,7 @@ function open(t: TestContext, pooled?: string) {
     volume,
     start,
     /** @param active undefined for a job that has completed */
-    end: async (container: string, active?: readonly string[]): Promise<void> => {
+    end: async (container: string, active?: Names): Promise<void> => {
       await using opened = await volume();
       await opened.leave(container, active && (() => Promise.resolve(activeOf(active))));
     },
@@ -269,6 +274,78 @@ test('[SENT6] the files of a failed update stay only while one of its containers
   assert.deepEqual(files(), { a: '2' });
   await end('second', ['old']);
   assert.deepEqual(files(), { a: '1' });
+});
+
+const SERVICES = ['web', 'worker'] as const;
+type Step = {
+  readonly kind: string;
+  readonly services: readonly string[];
+  readonly choice: number;
+};
+const STEP = fc.record<Step>({
+  kind: fc.constantFrom('deploy', 'stack rollback', 'service rollback', 'restart', 'write', 'move'),
+  services: fc.shuffledSubarray([...SERVICES], { minLength: 2 }),
+  choice: fc.nat(5),
+});
+
+test('[SENT13] after any history, a rollback brings back what its plan has said', async (t) => {
+  const play = async (steps: readonly Step[]) => {
+    const { start, end, write, files, volume, top } = open(t);
+    type Spec = { readonly page: string; readonly specVersion: number };
+    const running = new Map<string, { spec: Spec; previous: Spec; container: string }>();
+    let [serial, releases] = [0, 0];
+    const active = () => new Map([...running].map(([name, { container }]) => [container, name]));
+    /** The old task stops first. */
+    async function replace(service: string, spec: Spec, previous: Spec): Promise<void> {
+      const old = running.get(service);
+      const container = `${service}${++serial}`;
+      running.set(service, { spec, previous, container });
+      if (old !== undefined) await end(old.container, active());
+      await start(
+        { page: spec.page },
+        { service, container, specVersion: spec.specVersion },
+        active(),
+      );
+    }
+    async function release(services: readonly string[], page: string): Promise<void> {
+      for (const service of services) {
+        const spec = { page, specVersion: ++serial };
+        const old = running.get(service)?.spec;
+        if (old?.page !== page) await replace(service, spec, old ?? spec);
+      }
+    }
+    async function promised(page: string): Promise<readonly string[]> {
+      await using opened = await volume();
+      return (await opened.preview(outlineOf(unpackArchive(archiveOf({ page }))), [])).restored;
+    }
+    await release(SERVICES, '0');
+    write('page', 'mine');
+    for (const { kind, services, choice } of steps) {
+      const [service = 'web'] = services;
+      const { spec, previous } = running.get(service) ?? assert.fail();
+      if (kind === 'write') write('page', `mine ${++serial}`);
+      else if (kind === 'move') {
+        // The manifest stays on the old node.
+        for (const { container } of running.values()) await end(container, []);
+        fs.rmSync(join(top, 'volume/.skein-sent'), { recursive: true });
+        for (const [name, each] of running) await replace(name, each.spec, each.previous);
+      } else if (kind === 'deploy') await release(services, String(++releases));
+      else if (kind === 'restart') await replace(service, { ...spec, specVersion: ++serial }, spec);
+      else {
+        const page = kind === 'service rollback' ? previous.page : String(choice % (releases + 1));
+        const changing = kind === 'service rollback' ? [service] : services;
+        if (changing.every((each) => running.get(each)?.spec.page === page)) continue;
+        const returns = (await promised(page)).length > 0;
+        await (kind === 'service rollback'
+          ? replace(service, previous, spec)
+          : release(services, page));
+        if (returns) assert.match(files()['page'] ?? '', /^mine/);
+        assert.deepEqual(await promised(page), []);
+      }
+    }
+  };
+  const steps = fc.array(STEP, { minLength: 5, maxLength: 10 });
+  await fc.assert(fc.asyncProperty(steps, play), { numRuns: RUNS_LONG ? 100 : 2 });
 });
 
 test('[SENT7] a run brings its own files only to a volume that is not in use', async (t) => {
