@@ -1,7 +1,6 @@
 /** What must hold whenever a container of the application starts. It uses neither the data model nor the leader's rules. */
 import assert from 'node:assert/strict';
 import type { Commit } from '../../../src/main/cluster/store/transaction.ts';
-import { hasComposeDefaults } from '../../../src/shared/model/compose-defaults.ts';
 import { millisOf } from '../../../src/shared/model/time.ts';
 import type { Consequence } from '../../../src/shared/wire/gen/consequences.ts';
 import type { Service, Task } from '../../../src/shared/wire/gen/objects.ts';
@@ -59,14 +58,12 @@ export class SharedData {
 
   /** The user answers yes to each dangerous change. Nobody is asked about the other warnings. */
   noteWarnings({ annotations }: ServiceSpec, consequences: readonly Consequence[]): void {
+    const hasSwarmDefaults = annotations.labels['com.skein.defaults'] !== 'compose';
     for (const consequence of consequences) {
       const { data, text, dangerous } = consequence;
       this.#cluster.world.note(`warning: ${text}`);
       const harm = this.#harmOf(consequence);
-      if (
-        harm !== undefined &&
-        (dangerous || (!hasComposeDefaults(annotations) && isExcused(harm)))
-      )
+      if (harm !== undefined && (dangerous || (hasSwarmDefaults && isExcused(harm))))
         this.#excused.add(data.replace(/.*\//, ''));
     }
   }

@@ -19,6 +19,13 @@ const LOG = { info: () => undefined, warn: () => undefined };
 const NO_FILES = { secret: () => assert.fail('no secret'), config: () => assert.fail('no config') };
 const IS_HIDDEN = 'test -e /site/page; found=$(ls -A /site/.skein-sent); test -z "$found"';
 
+/** Where this thread is in the file system. */
+const here = () => [
+  process.cwd(),
+  fs.readlinkSync('/proc/thread-self/ns/mnt'),
+  fs.statSync('/').ino,
+];
+
 longTest(
   '[SENT35] a copy reaches the kept files, and a container does not',
   { skip: (await whyNoEngine()) ?? false },
@@ -86,11 +93,6 @@ longTest(
     const executor = dockerExecutor({ nodeId: 'cover2', hostname: 'a' }, options, LOG);
     await using _ = { [Symbol.asyncDispose]: () => executor.close() };
     const source = 'app_dir-site';
-    const here = () => [
-      process.cwd(),
-      fs.readlinkSync('/proc/thread-self/ns/mnt'),
-      fs.statSync('/').ino,
-    ];
     const before = here();
     let tasks = 0;
 

@@ -13,22 +13,16 @@ import { isVolume } from '../../../../../shared/model/data/data.ts';
 import { localDataOf } from '../../../../../shared/model/data/pool.ts';
 import {
   mayReceiveFiles,
-  type Owner,
   STATE_DIRECTORY,
 } from '../../../../../shared/model/data/sent-archives.ts';
 import { cleanPath } from '../../../../../shared/model/tasks/docker-socket.ts';
 import type { ContainerSpec } from '../../../../../shared/wire/gen/specs.ts';
 import type { Mount } from '../../../../../shared/wire/gen/types.ts';
+import { coverOptions, showsTop } from './live-covers.ts';
 import { baseOf, canUnpack } from './task-archives.ts';
 
 /** The options of each tmpfs, by its path in the container. */
 export type Covers = Readonly<Record<string, string>>;
-
-export const showsTop = (subpath = ''): boolean => posix.resolve('/', subpath) === '/';
-
-/** The tmpfs is writable and has the directory's owner, so that an entrypoint's "chown -R" succeeds. */
-export const coverOptions = ({ uid, gid }: Owner): string =>
-  `size=4k,mode=700,uid=${uid},gid=${gid}`;
 
 /** The mounts that show the top of a directory's volume. A service of any stack can mount it by its name. */
 export const coverableMounts = ({ mounts }: ContainerSpec): readonly Mount[] =>

@@ -32,6 +32,7 @@ export class FileWriter {
   readonly #root: OpenDirectory;
   readonly #entries: ReadonlyMap<string, ArchiveEntry>;
   readonly #staging: string;
+  /** The host's IDs of the containers' root. */
   readonly #base: Owner;
   readonly #keptIn = newKeptDirectory();
   readonly #hide: Hide | undefined;
@@ -40,14 +41,12 @@ export class FileWriter {
 
   /**
    * @param staging an empty directory on the same file system, which no container can reach
-   * @param base the host's IDs of the containers' root
    */
   constructor(
     root: OpenDirectory,
     entries: readonly ArchiveEntry[],
     staging: string,
-    base: Owner,
-    hide?: Hide,
+    { base, hide }: { readonly base: Owner; readonly hide: Hide | undefined },
   ) {
     this.#hide = hide;
     this.#root = root;

@@ -3,19 +3,25 @@
  * a mount to a running container, so this thread mounts the tmpfs in the container's mount namespace.
  */
 import { closeSync, constants, fstatSync, openSync, type Stats } from 'node:fs';
+import { posix } from 'node:path';
 import type Docker from 'dockerode';
 import { call, callOptional } from '../../../../../shared/host/docker/calls.ts';
 import { loadFfi } from '../../../../../shared/host/ffi.ts';
 import { whyOf } from '../../../../../shared/kit/why.ts';
-import { STATE_DIRECTORY } from '../../../../../shared/model/data/sent-archives.ts';
+import { type Owner, STATE_DIRECTORY } from '../../../../../shared/model/data/sent-archives.ts';
 import { cleanPath } from '../../../../../shared/model/tasks/docker-socket.ts';
 import { SERVICE_NAME_LABEL } from '../settings.ts';
-import { coverOptions, showsTop } from './covers.ts';
 
 const CLONE_FS = 0x200;
 const CLONE_NEWNS = 0x2_0000;
 /** MS_NOSUID, MS_NODEV and MS_NOEXEC. */
 const MOUNT_FLAGS = 2n | 4n | 8n;
+
+export const showsTop = (subpath = ''): boolean => posix.resolve('/', subpath) === '/';
+
+/** The tmpfs is writable and has the directory's owner, so that an entrypoint's "chown -R" succeeds. */
+export const coverOptions = ({ uid, gid }: Owner): string =>
+  `size=4k,mode=700,uid=${uid},gid=${gid}`;
 
 const openLibc = () =>
   loadFfi().dlopen(null, {
