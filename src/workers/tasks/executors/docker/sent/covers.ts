@@ -18,6 +18,7 @@ import {
 import { cleanPath } from '../../../../../shared/model/tasks/docker-socket.ts';
 import type { ContainerSpec } from '../../../../../shared/wire/gen/specs.ts';
 import type { Mount } from '../../../../../shared/wire/gen/types.ts';
+import { coverOptions, showsTop } from './live-covers.ts';
 import { baseOf, canUnpack } from './task-archives.ts';
 
 /** The options of each tmpfs, by its path in the container. */
@@ -27,9 +28,7 @@ export type Covers = Readonly<Record<string, string>>;
 export const coverableMounts = ({ mounts }: ContainerSpec): readonly Mount[] =>
   mounts.filter(
     (mount) =>
-      isVolume(mount) &&
-      mayReceiveFiles(mount.source) &&
-      posix.resolve('/', mount.volumeOptions?.subpath ?? '') === '/',
+      isVolume(mount) && mayReceiveFiles(mount.source) && showsTop(mount.volumeOptions?.subpath),
   );
 
 /** The covers that the container needs and lacks. */
@@ -50,10 +49,9 @@ export async function missingCovers(
     if (data === undefined || !(await canUnpack(join(volume.Mountpoint, '../../..')))) continue;
     const stats = await ifExists(lstat(join(data.path, STATE_DIRECTORY)));
     if (stats?.isDirectory() !== true) continue;
-    // It is writable and has the directory's owner, so that an entrypoint's "chown -R" succeeds.
     const base = baseOf(volume.Mountpoint, container);
     const [uid, gid] = [Math.max(0, stats.uid - base.uid), Math.max(0, stats.gid - base.gid)];
-    covers[path] = `size=4k,mode=700,uid=${uid},gid=${gid}`;
+    covers[path] = coverOptions({ uid, gid });
   }
   return covers;
 }
