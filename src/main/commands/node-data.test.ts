@@ -279,6 +279,19 @@ describe('kept anonymous volumes', () => {
     );
   });
 
+  test('[CHG23] pruning the service is dangerous only beside a new one, which may be its new name', async () => {
+    const argv = ['--detach', '--resolve-image', 'never', '-c', '-', 's'];
+    const deployOnly = (key: string, ...flags: string[]) => {
+      const input = `services: { ${key}: { image: redis } }`;
+      return run('stack:deploy', [...flags, ...argv], new FakeTerminal({ input }));
+    };
+    await wroteOn('node2', first);
+    const check = ['--prune', '--dry-run', '--refuse-dangerous'];
+    await assert.rejects(deployOnly('cache', ...check), /a dangerous change/);
+    await deployOnly('web');
+    assert.match((await deployOnly('web', ...check)).stderr, /That data stays on its node/);
+  });
+
   test('[ANON10] [ANON11] adopt is refused while the node is down, and then names the interim volume', async () => {
     await wroteOn('node2', first);
     await wroteOn('node1', interim);

@@ -141,21 +141,20 @@ export function removedVolumes(
     return names.length === 0 || names.some((name) => !mounted.has(name));
   });
   const version = versionOf(service.spec, service, facts);
-  const effect =
-    service.spec.mode?.case === 'global'
-      ? 'That data stays on its node, but a service that is created again starts without it'
-      : 'That data stays on its node until "skein volume rm", and only a service of the same name gets it back';
+  const isGlobal = service.spec.mode?.case === 'global';
+  // A new service may be this one under another name, and would start empty.
+  const known = new Set(facts.services.map(({ spec }) => spec.annotations.name));
+  const dangerous = isGlobal || successors.some(({ annotations }) => !known.has(annotations.name));
+  const effect = isGlobal
+    ? 'That data stays on its node, but a service that is created again starts without it'
+    : 'That data stays on its node until "skein volume rm", and only a service of the same name gets it back';
   return [
     ...lost,
     ...prunableVolumes(facts, service),
-    ...left.map((use) =>
-      findingOf(
-        version,
-        use,
-        effect,
-        reuseText(version.name, use.target, namesOf(facts, service, use)),
-      ),
-    ),
+    ...left.map((use) => {
+      const advice = reuseText(version.name, use.target, namesOf(facts, service, use));
+      return { ...findingOf(version, use, effect, advice), dangerous };
+    }),
   ];
 }
 
