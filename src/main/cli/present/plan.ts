@@ -1,6 +1,6 @@
 /** Formats the changes of a deploy. */
 import { printedLines } from '../../../shared/kit/message-lines.ts';
-import type { Change } from '../../../shared/client/deploy/steps.ts';
+import { type Change, UPGRADE_LEAD } from '../../../shared/client/deploy/steps.ts';
 import { isOrderLine } from '../../../shared/client/deploy/plan/order-line.ts';
 import type { Warning } from '../../../shared/client/consequences/check.ts';
 import { parseStoredImage } from '../../../shared/model/images/stored-images.ts';
@@ -29,7 +29,7 @@ export const namesText = (names: readonly string[], shown = NAMES_SHOWN): string
     ? names.join(', ')
     : `${names.slice(0, shown).join(', ')} and ${names.length - shown} more`;
 
-/** The planned changes in a few lines. Objects with the same change share a line. A database's lines are never shortened. */
+/** The planned changes in a few lines. Objects with the same change share a line. The lines of a database or an upgrade are never shortened. */
 export function briefPlanOf(
   changes: readonly Change[],
   isRollback = false,
@@ -82,7 +82,10 @@ type Detailed = Change & { readonly details: readonly string[]; readonly isDatab
 
 const isUpdate = ({ action, kind }: Change): boolean => action === 'updated' && kind === 'service';
 
-const mayShorten = (change: Detailed): boolean => isUpdate(change) && !change.isDatabase;
+const mayShorten = (change: Detailed): boolean =>
+  isUpdate(change) &&
+  !change.isDatabase &&
+  !change.details.some((each) => each.startsWith(UPGRADE_LEAD));
 
 /** Every database, and every object that is removed, keeps its name. */
 const namesOf = (group: readonly Detailed[]): string =>

@@ -63,6 +63,9 @@ export type Change = {
   readonly details?: readonly string[];
 };
 
+/** Begins the detail that says what a failed release does to a new image. */
+export const UPGRADE_LEAD = 'an upgrade: ';
+
 export type RefusalCode =
   /** The spec is wrong by itself. */
   | 'invalid'

@@ -64,7 +64,9 @@ function remedyOf(spec: ServiceSpec, cause: StopCause, facts: OrderFacts): strin
   if (cause.kind === 'not-built') return 'update_config.order: start-first avoids that';
   const pair: ServiceSpec = { ...spec, mode: { case: 'replicated', value: { replicas: 2n } } };
   const isShared = cause.kind === 'data' && defaultStopCauseOf(pair, facts) === undefined;
-  return isShared ? `a second replica avoids that${stickyAdvice(spec)}` : undefined;
+  return isShared
+    ? `a second replica avoids that, if two can write to those files${stickyAdvice(spec)}`
+    : undefined;
 }
 
 const GAP = 'so requests wait, and fail if it starts slowly';
