@@ -187,16 +187,14 @@ async function planContent(
   ]);
   const lacksGit = git === undefined && stored.hasWriter(source);
   const found = git && (await stored.preview(source, sourceOutlineOf(tree), [...ignored]));
-  const heldNew = await heldNewFiles(tree, git, deployed, found?.changes ?? []);
-  const held = new Set([...pathsIn(found?.changes ?? [], 'heldBack'), ...heldNew]);
-  const unsent = [
-    ...addIgnored(tree, held, found?.failures[0], mayWait),
-    ...newFileDangers(tree, heldNew),
-    ...staleDangers(tree, found?.changes ?? []),
-  ];
+  const onNodes = found?.changes ?? [];
+  const heldNew = await heldNewFiles(tree, git, deployed, onNodes);
+  const held = new Set([...pathsIn(onNodes, 'heldBack'), ...heldNew]);
+  const unsent = addIgnored(tree, held, found?.failures[0], mayWait);
+  unsent.push(...newFileDangers(tree, heldNew), ...staleDangers(tree, onNodes));
   const { entries } = tree;
   const isKey = (path: string): boolean => source.withheld?.has(path) === true;
-  const deletedOnNodes = pathsIn(found?.changes ?? [], 'deleted');
+  const deletedOnNodes = pathsIn(onNodes, 'deleted');
   const spared = await sparedPaths(tree, git, deployed, deletedOnNodes);
   const isSent = stored.hasArchive(source) || hasContent(entries, stored.isWhole(source));
   const archive = isSent

@@ -73,12 +73,14 @@ export async function keptByAtomic(
   );
   const upgrades = upgradesAmong(
     [...present, ...removed].filter(({ spec }) => !isJob(spec) && !choosesRollback(spec)),
-    [...target].flatMap(([name, spec]) =>
-      hasOtherImage(spec, changes.get(name)?.spec) ? spec : [],
-    ),
-    now,
-    await readReports(cluster),
-    failure.check ? blamesOthers(failure.check, byName(now)) : () => false,
+    {
+      earlier: [...target].flatMap(([name, spec]) =>
+        hasOtherImage(spec, changes.get(name)?.spec) ? spec : [],
+      ),
+      stack: now,
+      reports: await readReports(cluster),
+      isBlameless: failure.check ? blamesOthers(failure.check, byName(now)) : () => false,
+    },
   );
   const blocking = upgrades.find((each) => each.hasFailed || !hasOnlyNewImage(each, networkIds));
   if (blocking !== undefined) return { cause: keptText(nameOf(blocking)) };
