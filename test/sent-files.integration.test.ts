@@ -162,6 +162,33 @@ test("[REM27] a new ignored file is held back beside a container's ignored file"
   assert.deepEqual(volume.files(), { ...written, ...following });
 });
 
+test('[REM26] [REM27] a file that both sides have written is data, unless Git ignores it by its name', async (t) => {
+  const { laptop, volume } = await openSentLab(t);
+  const ignores = '*.log\n*.sqlite3\nsettings.yml\nstate.json\nlocal.db\ngenerated.yml\n';
+  const database = 'SQLite format 3\0';
+  laptop.write({ '../.gitignore': ignores, a: '1', 'db.sqlite3': database, 'local.db': database });
+  laptop.write({ 'app.log': '1', 'settings.yml': '1', 'state.json': '' });
+  laptop.commit();
+  await laptop.deploy();
+  const written = [
+    'app.log',
+    'new.log',
+    'db.sqlite3',
+    'settings.yml',
+    'state.json',
+    'generated.yml',
+  ];
+  volume.write(Object.fromEntries(written.map((path) => [path, 'real'])));
+  laptop.write({ a: '2', 'app.log': 'test', 'new.log': 'test', 'state.json': '[1]' });
+  assert.deepEqual((await laptop.deploy()).dangers, []);
+  laptop.write({ 'settings.yml': '2', 'generated.yml': '2' });
+  assert.match(
+    (await laptop.deploy()).dangers.join(),
+    /do not get \.\/app\/generated\.yml, .*your changes to \.\/app\/settings\.yml, /,
+  );
+  assert.ok(written.every((path) => volume.files()[path] === 'real'));
+});
+
 test('[REM33] a repository without commits deploys, and one that Git cannot read does not', async (t) => {
   const { laptop } = await openSentLab(t);
   laptop.write({ a: '1' });

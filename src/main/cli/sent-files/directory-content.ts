@@ -18,7 +18,7 @@ import {
 import type { SentChanges } from '../../../shared/wire/gen/consequences.ts';
 import type { BindSource } from './bind-sources.ts';
 import { GitIgnores } from './git-ignores.ts';
-import { heldBackDanger, MOVE_DATA } from './held-back.ts';
+import { heldBackDanger, MOVE_DATA, unsentFileDangers } from './held-back.ts';
 import { incompleteCheckout } from './incomplete-checkout.ts';
 import { needsAnyUser } from './local-access.ts';
 import { type LocalArchives, type SentArchive, sendText } from './local-archives.ts';
@@ -114,28 +114,6 @@ function* omissionsOf(tree: LocalTree, held: ReadonlySet<string>): Iterable<stri
     yield `skip ${listed(tree, paths)}: it ${why}; to take it along, load a dump with "skein exec"`;
 }
 
-/** A file that changes only on this machine is no data of production, so the services would run an old build (REM26). */
-function staleDangers(tree: LocalTree, changes: readonly SentChanges[]): readonly Finding[] {
-  const stale = [...new Map(changes.flatMap(({ intact }) => Object.entries(intact)))]
-    .filter(([path, digest]) => tree.differsAt(path, digest))
-    .map(([path]) => tree.shown(path));
-  if (stale.length === 0) return [];
-  const what =
-    `your changes to ${pathsText(stale)}, because containers have written to that ignored directory. ` +
-    'If it is a build, mount it by itself with ":ro", and a volume at the path in it that they write to. ' +
-    MOVE_DATA;
-  return [heldBackDanger(tree.source, what)];
-}
-
-function newFileDangers(tree: LocalTree, paths: readonly string[]): readonly Finding[] {
-  if (paths.length === 0) return [];
-  const what =
-    `${listed(tree, paths)}, because containers have written other ignored files in that directory. ` +
-    'If the release needs such a file, run "git add --force" on it, or build into a directory of its own. ' +
-    MOVE_DATA;
-  return [heldBackDanger(tree.source, what)];
-}
-
 /**
  * Returns the dangers of the paths that are left out.
  * @param failure why a node has not said what it holds back
@@ -191,7 +169,7 @@ async function planContent(
   const heldNew = await heldNewFiles(tree, git, deployed, onNodes);
   const held = new Set([...pathsIn(onNodes, 'heldBack'), ...heldNew]);
   const unsent = addIgnored(tree, held, found?.failures[0], mayWait);
-  unsent.push(...newFileDangers(tree, heldNew), ...staleDangers(tree, onNodes));
+  unsent.push(...(git ? await unsentFileDangers(tree, git, onNodes, heldNew) : []));
   const { entries } = tree;
   const isKey = (path: string): boolean => source.withheld?.has(path) === true;
   const deletedOnNodes = pathsIn(onNodes, 'deleted');

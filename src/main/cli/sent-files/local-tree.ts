@@ -118,6 +118,12 @@ export class LocalTree {
     return reading(this.shown(path), () => fs.lstatSync(join(this.source.path, path)).isFile());
   }
 
+  /** @throws Unsendable */
+  isDatabase(path: string): boolean {
+    const at = join(this.source.path, path);
+    return reading(this.shown(path), () => programOfFile(at)) !== undefined;
+  }
+
   shown(path: string): string {
     return path === '' ? this.source.name : `${this.source.name}/${path}`;
   }

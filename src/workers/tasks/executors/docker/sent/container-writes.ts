@@ -14,6 +14,7 @@ import {
   ABSENT,
   addedAfter,
   contentOf,
+  contentsIn,
   isAsSent,
   type Manifest,
   type PathRecord,
@@ -24,6 +25,8 @@ import type { OpenDirectory } from './open-directory.ts';
 const MOUNT_POINTS_MAX = 100;
 
 const INTACT_MAX = 2000;
+
+const EMPTY_FILE = contentOf('file', dataDigestOf(new Uint8Array()));
 
 /** For each directory. */
 const WRITTEN_MAX = 200;
@@ -142,13 +145,22 @@ export class ContainerWrites {
       .slice(0, ARCHIVE_LIMITS.entries);
   }
 
-  /** The digests of the sent files below these paths that no container has changed. Those near the top come first. */
+  /**
+   * The digests of the sent files below these paths that no container has changed. Those near the top come first.
+   * A path that is itself a file has the digest with which it was sent, unless it was empty, and so meant to be written.
+   */
   async intactBelow(paths: ReadonlySet<string>): Promise<Record<string, string>> {
     const sent = [...this.#sent.keys()]
       .filter((path) => !this.#wanted.has(path) && isBelowAny(path, paths))
       .toSorted((a, b) => a.split('/').length - b.split('/').length);
     const intact = new Map<string, string>();
-    for (const [parent, children] of childrenOf(sent.slice(0, INTACT_MAX))) {
+    for (const path of sent.filter((each) => paths.has(each)).slice(0, INTACT_MAX)) {
+      const content = contentsIn(this.#sent.get(path)).at(-1) ?? '';
+      if (content.startsWith('file-') && content !== EMPTY_FILE)
+        intact.set(path, content.slice('file-'.length));
+    }
+    const below = sent.filter((path) => !paths.has(path));
+    for (const [parent, children] of childrenOf(below.slice(0, INTACT_MAX))) {
       await using directory = await this.#root.descend(parent);
       for (const path of children) {
         const data = await directory?.read(posix.basename(path), ARCHIVE_LIMITS.bytes);
