@@ -659,7 +659,11 @@ test('[BIND39] a changed file does not hold up a failover, and stays on record',
 });
 
 test('[BIND34] a task that returns to an older copy of its file gets the newer one first', async () => {
-  const { running, report, pass, set, where, home, files, found } = await withCopiedFile();
+  const options = { mounts: [], file: 'rw:./db.json' };
+  const { deploy, running, report, pass, set, where, home, files, found } = await withCopiedFile({
+    ...options,
+    labels: { [BIND_LABEL]: 'unpinned' },
+  });
   const { engine } = running();
   engine.isCutOff = true;
   await pass(120);
@@ -668,6 +672,7 @@ test('[BIND34] a task that returns to an older copy of its file gets the newer o
   const [away = assert.fail()] = where();
   files.set(away, 'bo');
   await report({ changedFiles: [{ target: '/f', path: '/state/f' }] });
+  await deploy('db', options);
   for (const id of ['n1', 'n2', 'n3']) if (id !== home && id !== away) await set(id, PAUSE);
   await set(away, DRAIN);
   assert.deepEqual([found, where()], [['sent', 'bo'], [home]]);
