@@ -20,12 +20,13 @@ type Log = (text: string) => void;
 
 async function meetBrokenPackage(lab: PatchLab): Promise<void> {
   await lab.publish(2, 'systemctl stop docker.socket docker; echo the package is broken; exit 1');
-  for (const _ of ['first', 'repeated']) {
+  for (const run of ['first', 'repeated']) {
     const output = await lab.reader.type(PATCH, {
       code: 1,
-      prints:
-        /to their standby[^]*the package is broken[^]*stays drained[^]*run "skein cluster patch" again/,
+      prints: /the package is broken[^]*stays drained[^]*run "skein cluster patch" again/,
     });
+    // The standby may be on the broken server, and then the next plan cannot move to it.
+    if (run === 'first') assert.match(output, /to their standby[^]*the package is broken/);
     assert.doesNotMatch(output, /\\x0d/);
     const out = await lab.nodesOut();
     assert.equal(out.length, 1);
