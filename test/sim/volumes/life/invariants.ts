@@ -11,6 +11,9 @@ import type { Host, Place } from './host.ts';
 import type { Part, Project } from './project.ts';
 import type { Write, Writes } from './writes.ts';
 
+const UNREPORTED_WRITE =
+  'a task starts elsewhere without a first write that its node had not reported when it failed';
+
 /** How long a problem may take to say that a task has started without its data. */
 const PROBLEM_MS = 60_000;
 
@@ -129,10 +132,7 @@ export class Invariants {
           .values()
           .some(({ isReported }) => isReported);
       assert.ok(
-        isUnknown &&
-          isExcused(
-            'a task starts elsewhere without a first write that its node had not reported when it failed',
-          ),
+        isUnknown && isExcused(UNREPORTED_WRITE),
         `${text}, and the user has not agreed to that`,
       );
       world.note(`suspicious: ${text}`);
@@ -142,6 +142,9 @@ export class Invariants {
       for (const write of missed) write.isGivenUp = true;
       this.#markStale(part, false, (other) => other !== host);
     }
+    // A replaced container on a failed node may make its first write even later, as when it is stopped at the node's return.
+    if (part.isPrivate && found.size === 0 && isExcused(UNREPORTED_WRITE))
+      this.#markStale(part, false, (other) => !other.isUp);
     this.#returnTo(found);
   }
 
