@@ -1,4 +1,4 @@
-# Publishes a release for a tag such as v0.7.0. Started by hand, it is a dry run that publishes nothing.
+# Publishes a release for a tag such as v0.8.0. Started by hand, it is a dry run that publishes nothing.
 # See "Make a release" in CONTRIBUTING.md.
 name: Release
 

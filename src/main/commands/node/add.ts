@@ -17,7 +17,7 @@ export class NodeAddCommand extends ClientCommand {
 
   static override examples = [
     '<%= config.bin %> <%= command.id %> ssh://root@203.0.113.2',
-    '<%= config.bin %> <%= command.id %> ssh://admin@203.0.113.3 --manager --label zone=north --package skein_0.7.0_amd64.deb',
+    '<%= config.bin %> <%= command.id %> ssh://admin@203.0.113.3 --manager --label zone=north --package skein_0.8.0_amd64.deb',
   ];
 
   static override args = {
