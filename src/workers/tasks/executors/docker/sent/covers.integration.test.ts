@@ -84,7 +84,7 @@ longTest(
 );
 
 longTest(
-  '[SENT37] a container that is running when a file is kept cannot read it',
+  '[SENT37] a container that is running when a file is kept cannot read it, also after "docker restart"',
   { skip: (await whyNoEngine()) ?? false },
   async () => {
     await using engine = await OwnEngine.start();
@@ -148,8 +148,15 @@ longTest(
       await migration.wait(new Cancellation());
       assert.equal(fs.existsSync(join(data, '.skein-sent/kept')), page !== '1');
     }
+    const { containerId } = (await readers[0]?.containerStatus()) ?? assert.fail();
+    const restarted = docker.getContainer(containerId);
+    await restarted.restart({ t: 0 });
+    const ended = Promise.all(readers.map((reader) => reader.wait(new Cancellation())));
+    const { Pid } = (await restarted.inspect()).State;
+    const isHidden = () => fs.readdirSync(`/proc/${Pid}/root/site/.skein-sent`).length === 0;
+    await until('the restarted container has its cover', 30_000, isHidden);
     fs.writeFileSync(join(data, 'done'), '');
-    for (const reader of readers) await reader.wait(new Cancellation());
+    await ended;
     assert.deepEqual(here(), before);
   },
 );

@@ -95,6 +95,27 @@ const targetsOf = ({ Mounts, HostConfig }: Docker.ContainerInspectInfo, volume: 
       ),
     );
 
+/** @throws Error if the container still runs and can read the directory */
+export async function coverContainer(
+  docker: Docker,
+  found: Docker.ContainerInspectInfo,
+  volume: string,
+  exposed: Exposed,
+): Promise<void> {
+  const libc = openLibc();
+  try {
+    for (const target of targetsOf(found, volume))
+      inMountNamespace(libc, found.State.Pid, () => cover(libc, target, exposed));
+  } catch (error) {
+    const now = await callOptional(() => docker.getContainer(found.Id).inspect());
+    if (now?.State.Running !== true) return;
+    throw new Error(
+      `cannot hide a replaced file from service ${found.Config.Labels[SERVICE_NAME_LABEL]}: ${whyOf(error)}. Stop that service, and deploy again`,
+      { cause: error },
+    );
+  }
+}
+
 /** @throws Error if a task's container can still read the directory */
 export async function coverRunning(
   docker: Docker,
@@ -102,20 +123,8 @@ export async function coverRunning(
   exposed: Exposed,
 ): Promise<void> {
   const filters = { volume: [volume], label: [SERVICE_NAME_LABEL], status: ['running', 'paused'] };
-  for (const { Id, Labels } of await call(() => docker.listContainers({ filters }))) {
-    const inspect = () => callOptional(() => docker.getContainer(Id).inspect());
-    const found = await inspect();
-    if (found?.State.Running !== true) continue;
-    const libc = openLibc();
-    try {
-      for (const target of targetsOf(found, volume))
-        inMountNamespace(libc, found.State.Pid, () => cover(libc, target, exposed));
-    } catch (error) {
-      if ((await inspect())?.State.Running !== true) continue;
-      throw new Error(
-        `cannot hide a replaced file from service ${Labels[SERVICE_NAME_LABEL]}: ${whyOf(error)}. Stop that service, and deploy again`,
-        { cause: error },
-      );
-    }
+  for (const { Id } of await call(() => docker.listContainers({ filters }))) {
+    const found = await callOptional(() => docker.getContainer(Id).inspect());
+    if (found?.State.Running === true) await coverContainer(docker, found, volume, exposed);
   }
 }
