@@ -122,6 +122,6 @@ export function* anonymousNotes(planned: readonly PlannedRestore[]): Iterable<st
     yield mount === undefined
       ? `Warning: no service is known to use the anonymous volume ${name}. To give it to one, ` +
         `mount a top-level volume that is defined as { external: true, name: '${name}' }`
-      : `Note: task ${mount.service}.${mount.slot} will start with volume ${name} at ${mount.target}, unless it mounts something else there`;
+      : `Note: if its service is deployed, task ${mount.service}.${mount.slot} will start with volume ${name} at ${mount.target}, unless it mounts something else there`;
   }
 }
