@@ -10,7 +10,8 @@ import { canonicalImage, isImmutable } from '../../../shared/spec/image-names.ts
 import type { Build } from '../../../shared/stack/build.ts';
 import { IMAGE_LABEL } from '../../../shared/stack/labels.ts';
 import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
-import { whyNotInRegistry } from '../service/image-digests.ts';
+import { whyNotInRegistry } from '../../../shared/client/image-digests.ts';
+import { withHostEngine } from '../service/image-digests.ts';
 import { DockerCli } from './docker-cli.ts';
 import { isLocalBuild } from './local-images.ts';
 import type { StackImageOptions } from './stack-images.ts';
@@ -49,12 +50,16 @@ export async function neededBuilds(
       return false;
     const { image: written } = containerOf(first);
     if (sharesEngine && (await new DockerCli(options).inspect(written)) !== undefined) return false;
-    const reason = await whyNotInRegistry(control, first, {
-      which: undefined,
-      registries,
-      engineAddress: socketPath && `unix://${socketPath}`,
-      warn: (text) => terminal.err(text),
-    });
+    const reason = await whyNotInRegistry(
+      control,
+      first,
+      withHostEngine({
+        which: undefined,
+        registries,
+        engineAddress: socketPath && `unix://${socketPath}`,
+        warn: (text) => terminal.err(text),
+      }),
+    );
     if (reason !== undefined)
       terminal.err(printedLines([`Note: ${written} comes from its "build": ${reason}`]));
     return reason !== undefined;

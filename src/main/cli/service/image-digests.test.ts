@@ -11,7 +11,11 @@ import { containerOf } from '../../../shared/spec/edit.ts';
 import { withCluster } from '../connection.ts';
 import { withImages } from '../up/images.ts';
 import { Code, RpcError } from '../../../shared/rpc/errors.ts';
-import { withDigests } from './image-digests.ts';
+import { withDigests } from '../../../shared/client/image-digests.ts';
+import { withHostEngine } from './image-digests.ts';
+import { planPinned } from '../../../workers/http/console/deploy-plan.ts';
+import { readUpload } from '../../../workers/http/console/read-upload.ts';
+import { Node } from '../../../shared/wire/gen/objects.ts';
 import { lookUp } from './registry-lookup.ts';
 
 const [FIRST, SECOND] = [`sha256:${'1'.repeat(64)}`, `sha256:${'2'.repeat(64)}`];
@@ -215,14 +219,56 @@ describe('image digests', () => {
     ]);
   });
 
+  test('[CNS10] the console pins tags through the leader, and keeps the image of a database', async () => {
+    const planOf = (stack: string, service: string) => {
+      const files = [{ name: 'compose.yaml', text: `services: { web: { ${service} } }` }];
+      const input = { stack, files, compose: ['compose.yaml'], variables: {}, prune: false };
+      const desired = readUpload(input).desired ?? assert.fail();
+      return withCluster(socket.path, (cluster) => {
+        const control = {
+          ...cluster.control,
+          ListNodes: () => Promise.resolve({ nodes: [Node.create({})] }),
+        };
+        const registries = {
+          ...cluster.registries,
+          ListRegistryLogins: () => Promise.resolve({ logins: [] }),
+          ResolveImage: () =>
+            digest === undefined ? denied() : Promise.resolve({ digest, platforms: [] }),
+        };
+        return planPinned({ ...cluster, control, registries }, desired, false);
+      });
+    };
+    const plannedImage = async (stack: string, service: string) =>
+      containerOf((await planOf(stack, service)).desired.services[0] ?? assert.fail()).image;
+    const database = 'image: postgres, volumes: ["/srv/db:/data"]';
+    const own = 'image: team/app, pull_policy: always';
+    assert.equal(await plannedImage('db', database), `postgres:latest@${FIRST}`);
+    await deploy('db', database);
+    await deploy('own', own);
+    digest = SECOND;
+    assert.equal(await plannedImage('db', database), `postgres:latest@${FIRST}`);
+    assert.equal(await plannedImage('own', own), `team/app:latest@${SECOND}`);
+    digest = undefined;
+    await assert.rejects(planOf('own', own), /cannot resolve image team/);
+    const { plan } = await planOf('own', 'image: team/app');
+    assert.deepEqual(
+      plan.dangers?.map(({ code }) => code),
+      ['tag-unresolved'],
+    );
+  });
+
   test("[MNG106] a caller that may not list the cluster's logins asks its own engine", async () => {
     const { services } = readCompose(['services: { a: { image: nginx } }'], withFiles({}));
     const pinned = await withCluster(socket.path, ({ control, registries }) =>
-      withDigests(control, services, {
-        which: 'always',
-        registries: { ...registries, ListRegistryLogins: denied, ResolveImage: denied },
-        warn: (warning) => assert.fail(warning),
-      }),
+      withDigests(
+        control,
+        services,
+        withHostEngine({
+          which: 'always',
+          registries: { ...registries, ListRegistryLogins: denied, ResolveImage: denied },
+          warn: (warning) => assert.fail(warning),
+        }),
+      ),
     );
     assert.deepEqual(
       pinned.map((spec) => containerOf(spec).image),

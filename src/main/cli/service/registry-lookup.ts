@@ -1,5 +1,6 @@
 /** Asks a registry about a tag, through this host's Docker Engine. */
 import * as v from 'valibot';
+import type { Manifest } from '../../../shared/client/image-digests.ts';
 import { Platform } from '../../../shared/wire/gen/types.ts';
 import { engineClient } from '../../../shared/host/docker/client.ts';
 
@@ -9,8 +10,6 @@ const Distribution = v.object({
   Descriptor: v.object({ digest: v.pipe(v.string(), v.regex(/^\w+:[\da-f]+$/)) }),
   Platforms: v.nullish(v.array(v.object({ architecture: v.string(), os: v.string() })), []),
 });
-
-export type Manifest = { readonly digest: string; readonly platforms: readonly Platform[] };
 
 export type Lookup = {
   readonly socketPath: string;

@@ -3,7 +3,8 @@ import { PULL_LABEL } from '../../../shared/model/images/pull-policy.ts';
 import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import type { DesiredCluster } from '../../../shared/stack/cluster-file.ts';
 import type { Control } from '../../../shared/client/cluster.ts';
-import { type ResolveOptions, withDigests } from '../service/image-digests.ts';
+import { withDigests } from '../../../shared/client/image-digests.ts';
+import { type HostResolveOptions, withHostEngine } from '../service/image-digests.ts';
 import { withLogins } from '../service/registry-auth.ts';
 import { hasOnlyProcesses } from '../../../shared/client/runnable.ts';
 import { IMAGE_LABEL } from '../../../shared/stack/labels.ts';
@@ -12,14 +13,14 @@ import { IMAGE_LABEL } from '../../../shared/stack/labels.ts';
 export async function withImages(
   control: Control,
   desired: DesiredCluster,
-  options: Omit<ResolveOptions, 'which'>,
+  options: Omit<HostResolveOptions, 'which'>,
 ): Promise<DesiredCluster> {
   if (await hasOnlyProcesses(control)) return desired;
   const local = desired.services.map((spec) => preferringBuild(spec, desired.builtImages ?? []));
   const specs = withLogins(local, options.warn, options.environment);
   return {
     ...desired,
-    services: await withDigests(control, specs, { ...options, which: undefined }),
+    services: await withDigests(control, specs, withHostEngine({ ...options, which: undefined })),
   };
 }
 

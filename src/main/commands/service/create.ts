@@ -6,7 +6,8 @@ import { withCluster } from '../../cli/connection.ts';
 import { progressOn } from '../../cli/rollout/progress.ts';
 import { environmentFilesOf } from '../../cli/service/environment-files.ts';
 import { createFlags, waitFlags } from '../../cli/service/flags.ts';
-import { withDigest } from '../../cli/service/image-digests.ts';
+import { withDigest } from '../../../shared/client/image-digests.ts';
+import { withHostEngine } from '../../cli/service/image-digests.ts';
 import { withReferences } from '../../../shared/client/references.ts';
 import { withLogin } from '../../cli/service/registry-auth.ts';
 import { refuseCommandless } from '../../../shared/client/runnable.ts';
@@ -73,7 +74,11 @@ export class ServiceCreateCommand extends ClientCommand {
       const { control } = cluster;
       await refuseCommandless(control, [spec]);
       const options = { which: flags['resolve-image'], registries: cluster.registries, warn };
-      const pinned = await withDigest(control, { spec, stored: undefined }, options);
+      const pinned = await withDigest(
+        control,
+        { spec, stored: undefined },
+        withHostEngine(options),
+      );
       const checkProtection = await protectionCheck(cluster, [spec]);
       let known: readonly Warning[] = [];
       const { id } = await createService(

@@ -11,7 +11,8 @@ import { containerOf, withContainer, withPlacement, withTask } from '../../../sh
 import { unpinned } from '../../../shared/spec/image-names.ts';
 import { environmentFilesOf } from '../../cli/service/environment-files.ts';
 import { updateFlags, waitFlags } from '../../cli/service/flags.ts';
-import { withDigest } from '../../cli/service/image-digests.ts';
+import { withDigest } from '../../../shared/client/image-digests.ts';
+import { withHostEngine } from '../../cli/service/image-digests.ts';
 import { networksByName } from '../../cli/service/network-flags.ts';
 import { withNetworkNames, withReferences } from '../../../shared/client/references.ts';
 import { withLogin } from '../../cli/service/registry-auth.ts';
@@ -87,11 +88,15 @@ export class ServiceUpdateCommand extends ClientCommand {
         const image = flags.image ?? (which === 'always' ? tagOf(spec) : undefined);
         if (image !== undefined) {
           const candidate = { spec: withImage(spec, image), stored, isNamed: true };
-          spec = await withDigest(control, candidate, {
-            which,
-            registries: cluster.registries,
-            warn: warnOnce,
-          });
+          spec = await withDigest(
+            control,
+            candidate,
+            withHostEngine({
+              which,
+              registries: cluster.registries,
+              warn: warnOnce,
+            }),
+          );
         }
         if (flags['with-registry-auth']) spec = withLogin(spec, warnOnce);
         if (flags.force) spec = withTask(spec, { forceUpdate: spec.task.forceUpdate + 1 });

@@ -3,6 +3,14 @@ import { requireApproved } from '../../../shared/client/deploy/apply/approval.ts
 import { planDeploy } from '../../../shared/client/deploy/plan/plan.ts';
 import { listReleases } from '../../../shared/client/deploy/releases.ts';
 import { planRollback } from '../../../shared/client/deploy/rollback/rollback.ts';
+import {
+  type PlannedStack,
+  withScriptImages,
+} from '../../../shared/client/deploy/script-images.ts';
+import type { DesiredStack, Plan } from '../../../shared/client/deploy/steps.ts';
+import type { Cluster } from '../../../shared/client/cluster.ts';
+import type { Finding } from '../../../shared/client/consequences/facts.ts';
+import { withDigests } from '../../../shared/client/image-digests.ts';
 import { hasClientCode } from '../../../shared/client/errors.ts';
 import type { Calls, DeployInput, DeployPlan } from '../../../shared/console/protocol.ts';
 import { PROBLEMS_MAX } from '../../../shared/stack/problems.ts';
@@ -28,18 +36,39 @@ export function requireDeployer({ token }: ConsoleRequest): void {
   requireWholeCluster(token, 'deploy');
 }
 
+/** Pins the tags as the CLI does. An unpinned tag would be pulled for every task, so a crash could upgrade a database. */
+export async function planPinned(
+  cluster: Cluster,
+  uploaded: DesiredStack,
+  prune: boolean,
+): Promise<PlannedStack & { readonly imageWarnings: readonly string[] }> {
+  const { control, registries } = cluster;
+  const imageWarnings: string[] = [];
+  const imageDangers: Finding[] = [];
+  const services = await withDigests(control, uploaded.services, {
+    which: undefined,
+    registries,
+    warn: (text) => imageWarnings.push(text.replace(/^Warning: /, '').trim()),
+    onDanger: (danger) => imageDangers.push(danger),
+  });
+  const desired = { ...uploaded, services, imageDangers };
+  const planOf = (stack: DesiredStack): Promise<Plan> => planDeploy(cluster, stack, { prune });
+  const first = { desired, plan: await planOf(desired) };
+  return { ...(await withScriptImages(control, first, undefined, planOf)), imageWarnings };
+}
+
 export async function planUpload(request: ConsoleRequest, input: DeployInput): Promise<DeployPlan> {
   const { cluster, token, signal } = request;
-  const { desired, errors, warnings } = await readInThread(input, signal);
+  const { desired: uploaded, errors, warnings } = await readInThread(input, signal);
   const refusal = (texts: readonly string[]): DeployPlan => ({
     id: null,
     errors: texts.slice(0, PROBLEMS_MAX + 1),
     warnings,
     changes: [],
   });
-  if (desired === undefined) return refusal(errors);
+  if (uploaded === undefined) return refusal(errors);
   try {
-    const plan = await planDeploy(cluster, desired, { prune: input.prune });
+    const { desired, plan, imageWarnings } = await planPinned(cluster, uploaded, input.prune);
     if (plan.refusals.length > 0) return refusal(plan.refusals.map(({ text }) => text));
     const cautions = await deployWarnings(cluster, desired).beforeApply(plan);
     const [{ nodes }, { networks }] = await Promise.all([
@@ -53,6 +82,7 @@ export async function planUpload(request: ConsoleRequest, input: DeployInput): P
       warnings: [
         ...unplaceableWarnings(plan, nodes, networks),
         ...warnings,
+        ...imageWarnings,
         ...cautions.map(warningText),
         ...dangerTexts(plan),
       ],

@@ -28,6 +28,7 @@ import { ReleaseDriver, type ReleaseView } from '../../../shared/client/deploy/d
 import { type Failure, failuresIn, RolloutError } from '../../../shared/client/deploy/failures.ts';
 import { whyOf } from '../../../shared/kit/why.ts';
 import { resuming } from '../../../shared/client/deploy/apply/resume.ts';
+import { requireFilesBack } from '../../../shared/client/deploy/rollback/kept-files.ts';
 import { planRollback } from '../../../shared/client/deploy/rollback/rollback.ts';
 import { listReleases, previousRelease } from '../../../shared/client/deploy/releases.ts';
 import { ofStack } from '../../../shared/stack/labels.ts';
@@ -175,6 +176,7 @@ export class DeployRun {
     this.#before = await this.#specs();
     const driver = new ReleaseDriver(cluster, lock, { timeoutMs: TIMEOUT_MS }, this.#view());
     const { applied, checkProtection } = await driver.deploy({ desired, plan, replan, restores });
+    if (restores > 0) await resuming(cluster, () => requireFilesBack(cluster, this.stack));
     await checkProtection();
     for (const { kind, action, name } of plan.changes) {
       const row = kind === 'service' && action === 'unchanged' ? this.#rows.get(name) : undefined;

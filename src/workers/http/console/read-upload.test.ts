@@ -52,7 +52,7 @@ test('[CNS9] variables come from the upload only', () => {
 });
 
 test('[CNS9] relative bind mounts are refused', () => {
-  for (const source of ['.', './data', '../../data']) {
+  for (const source of ['.', './data', '../../data', '${PWD}/data']) {
     assert.match(errorsOf(upload(web(`volumes: ["${source}:/d"]`))), /relative path at \/d/);
   }
   assert.equal(errorsOf(upload(web('volumes: ["/srv:/d"]'))), '');

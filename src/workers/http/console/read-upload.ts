@@ -73,7 +73,8 @@ export function readUpload(input: DeployInput): ReadUpload {
       files: Object.fromEntries(files),
       composeFiles: [first, ...others],
       directory: DIRECTORY,
-      variables: input.variables,
+      // `$PWD/data` is a relative path too, and must not become the server's `/data`.
+      variables: { PWD: DIRECTORY, ...input.variables },
     });
     const { owner, networks, volumes, volumeProtections = [], secrets, configs, services } = stack;
     if (services.length > SERVICES_MAX) {

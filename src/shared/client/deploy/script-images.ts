@@ -1,8 +1,8 @@
-/** What a script's deploy does about tags that have moved or cannot be resolved, since it cannot ask (CHG42). */
-import type { Control } from '../../../shared/client/cluster.ts';
-import { hasOfficialImage } from '../../../shared/client/consequences/tag-moved.ts';
-import type { DesiredStack, Plan } from '../../../shared/client/deploy/steps.ts';
-import { type Resolving, withRunningDigests } from '../service/image-digests.ts';
+/** What a deploy by a script or the console does about tags that have moved or cannot be resolved, since it cannot ask about each service (CHG42). */
+import type { Control } from '../cluster.ts';
+import { hasOfficialImage } from '../consequences/tag-moved.ts';
+import type { DesiredStack, Plan } from './steps.ts';
+import { type Resolving, withRunningDigests } from '../image-digests.ts';
 
 export type PlannedStack = { readonly desired: DesiredStack; readonly plan: Plan };
 
