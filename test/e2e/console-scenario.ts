@@ -40,7 +40,7 @@ volumes:
   data:
 `;
 
-/** Three managers in one network namespace. Only `two` has an engine and serves the console; `one` leads. */
+/** Three managers in one network namespace. Only `two` has an engine and serves the console; `one` leads at first. */
 async function startCluster(undo: Undo, binary: string) {
   const directory = mkdtempSync(join(tmpdir(), 'skein-console-'));
   undo.add('remove the files', () => rmSync(directory, { recursive: true }));
@@ -253,12 +253,29 @@ async function viewerCannotAct({ newPage, skein }: Scene): Promise<void> {
   await viewer.page.context().close();
 }
 
-async function followsTheLeader({ admin, daemons }: Scene): Promise<void> {
+/** An election on a busy machine may have chosen `two`, which must survive to serve the console. */
+async function leaderOtherThanTwo({ daemons, tryAt }: Scene): Promise<string> {
+  const leader = async () =>
+    /\b(one|two|three)\b.*\bleader\b/.exec((await tryAt('one', 'node', 'ls')).stdout)?.[1];
+  const first = await until('there is a leader', WAIT_MS, leader);
+  if (first !== 'two') return first;
+  using stack = new DisposableStack();
+  daemons.get('two')?.freeze();
+  stack.defer(() => daemons.get('two')?.thaw());
+  return await until('another manager leads', WAIT_MS, async () => {
+    const name = await leader();
+    return name === 'two' ? undefined : name;
+  });
+}
+
+async function followsTheLeader(scene: Scene): Promise<void> {
+  const { admin, daemons } = scene;
+  const leader = await leaderOtherThanTwo(scene);
   await admin.open('Nodes');
   for (const name of daemons.keys()) await admin.row(name).first().waitFor();
-  await admin.clusterStatus.getByText(/Leader\s+one/).waitFor();
-  await daemons.get('one')?.kill();
-  await admin.clusterStatus.getByText(/Leader\s+(?:two|three)/).waitFor();
+  await admin.clusterStatus.getByText(new RegExp(`Leader\\s+${leader}`)).waitFor();
+  await daemons.get(leader)?.kill();
+  await admin.clusterStatus.getByText(new RegExp(`Leader\\s+(?!${leader})\\w`)).waitFor();
   await admin.openService('shop_web');
   await admin.act('Scale', { Replicas: '2' }, /write to volume shop_data at the same time/);
   await admin.row('shop_web.2').waitFor();
