@@ -242,6 +242,7 @@ export const OPERATIONS = {
       const enters = !(await isInPool(database));
       step.beginFault();
       if (database.hasPool) return movePool(scene, enters);
+      step.provoke('move-failed');
       const { code } = await step.attempt(host, ['volume', 'move', '--pool', VOLUME]);
       if (!step.hasCompany) assert.notEqual(code, 0, 'the host has no pool');
     },

@@ -100,6 +100,7 @@ export class StepRun {
   readonly #claims: Action[] = [];
   readonly #afterwards: Action[] = [];
   readonly #openLosses: number[] = [];
+  readonly #provoked: string[] = [];
   /** The results of the commands that were given `--yes`. */
   readonly #consented = new WeakSet<Finished>();
   #hasFaultBegun = false;
@@ -423,11 +424,18 @@ export class StepRun {
     return true;
   }
 
+  /** The step has made a command fail on purpose, which lists this problem and so may send it. */
+  provoke(code: string): void {
+    this.#provoked.push(code);
+  }
+
   /** A fault can also keep a command from reporting its failure. */
   get #rightAlerts(): string[] {
-    return this.#step.operations.flatMap(({ operation: { alerts = [], leaves = [] } }) =>
-      this.hasCompany ? [...alerts, ...leaves] : alerts,
-    );
+    return this.#step.operations
+      .flatMap(({ operation: { alerts = [], leaves = [] } }) =>
+        this.hasCompany ? [...alerts, ...leaves] : alerts,
+      )
+      .concat(this.#provoked);
   }
 
   async #run(): Promise<boolean> {
