@@ -114,7 +114,11 @@ const failoverBy = (fault: Fault, faults: Operation['faults'] = []): Operation =
 export const FAILOVERS = {
   'auto-power-cut': failoverBy(FAULTS['power-cut'], ['kill-skein']),
   'auto-isolate': failoverBy(FAULTS.isolate, ['kill-skein']),
-  'auto-cut-managers': failoverBy(LASTING_FAULTS.cutManagers),
+  'auto-cut-managers': {
+    ...failoverBy(LASTING_FAULTS.cutManagers),
+    // The database takes orders until its lease ends, so visitors may notice little. The failover loses those orders.
+    alerts: ['node-down', 'outage', 'quorum'],
+  },
   'auto-kill': failoverBy(LASTING_FAULTS.kill),
   'auto-freeze': failoverBy(LASTING_FAULTS.freeze),
   'auto-flush': failoverBy(LASTING_FAULTS.killAndFlush),
