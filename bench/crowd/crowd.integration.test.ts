@@ -50,7 +50,10 @@ async function recordingManager(stack: AsyncDisposableStack) {
   const counts = { heartbeats: 0 };
   const { certificatePem: cert, keyPem: key } = credentials;
   const server = createSecureServer({ cert, key, ALPNCallback: ({ protocols }) => protocols[0] });
-  server.on('secureConnection', (socket) => stack.defer(() => void socket.destroy()));
+  server.on('secureConnection', (socket) => {
+    if (stack.disposed) socket.destroy();
+    else stack.defer(() => void socket.destroy());
+  });
   server.on('unknownProtocol', (socket) => {
     void readHello(socket).then(({ services, ...hello }) =>
       seen.add(`${socket.alpnProtocol} ${JSON.stringify(hello)} ${services.toSorted().join()}`),
