@@ -485,16 +485,16 @@ describe('transfers between pools', { skip: whyNoCopies() || whyNoDisk('btrfs') 
     },
   );
 
-  longTest('[VND37] a node that knows no snapshots gets rsync', async (t) => {
+  longTest('[VND37] a node that offers no snapshot as a base gets rsync', async (t) => {
     const { path, copy } = await twoPools(t);
     const serve = t.mock.method(Receiver.prototype, 'serve');
-    // The first two requests ask for the status.
+    // The first two requests ask for the status and the bases.
     for (const call of [0, 1])
       serve.mock.mockImplementationOnce(async (_, stream) => void stream.end('{}\n'), call);
     fill(path);
     await copy('x');
     const ops = serve.mock.calls.map(({ arguments: [{ op }] }) => op);
-    assert.deepEqual([ops.slice(0, 3), besides(path)], [['status', 'status', 'begin'], []]);
+    assert.deepEqual([ops.slice(0, 3), besides(path)], [['status', 'bases', 'begin'], []]);
   });
 
   longTest(
