@@ -172,6 +172,7 @@ test('[PRV13] programs of 0.7 refuse a pattern, and a preview and its key outlas
 
   const token = (await skein('new', 'cluster token -q manager')).trim();
   await start('old', 'b', `--join-addr=${addresses.a}`, `--join-token=${token}`);
+  await until('b has reported its name', WAIT_MS, () => skein('new', 'node inspect b'));
   for (const line of uses('later', 'first.env'))
     await assert.rejects(skein('new', line), /manager b runs an older version/);
 });
