@@ -72,6 +72,8 @@ async function live(t: TestContext, steps: readonly (readonly [string, string])[
         assert.ok(stays, `the source has not arrived: ${why}`);
       }
       if (old === now) written.get(now!)?.add(source[path]);
+      // A version that was downloaded and has now been sent is the project's, unless it has returned from the kept files.
+      else if (now === source[path] && !Object.values(before).includes(now!)) written.delete(now!);
     }
     if (!isChanged) return;
     releases.push(source);
