@@ -50,6 +50,21 @@ for (const isOlder of [false, true]) {
   });
 }
 
+test('[REM25] a rollback deletes what a later release has put into an empty directory', async (t) => {
+  const { laptop, clone, volume, rollback } = await openSentLab(t);
+  laptop.write({ page: '1' });
+  fs.mkdirSync(laptop.at('lib'));
+  laptop.commit();
+  await laptop.deploy();
+  laptop.write({ page: '2' });
+  laptop.commit();
+  await clone().deploy();
+  laptop.write({ 'lib/new.js': '3' });
+  await laptop.deploy();
+  await rollback();
+  assert.deepEqual([volume.files(), fs.existsSync(volume.at('lib'))], [{ page: '2' }, true]);
+});
+
 test('[REM25] a file that leaves Git to be ignored stays, and a tracked one beside it follows', async (t) => {
   const { laptop, clone, volume } = await openSentLab(t);
   laptop.write({ users: '1', readme: '1' });

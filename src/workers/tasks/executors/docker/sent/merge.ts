@@ -81,6 +81,7 @@ export class Merge {
         ignoredAs !== undefined && heldBack.has(ignoredAs) ? path : [],
       ),
     );
+    // A spared directory may have been empty, so it does not spare what a later archive has put there.
     const spared = held.union(new Set(outline[0]?.about?.spared));
     const withheld = new Set(outline[0]?.about?.withheld);
     const undone = new Set(
@@ -107,7 +108,7 @@ export class Merge {
       else if (
         old !== undefined &&
         !withheld.has(path) &&
-        (undone.has(path) ? spared.has(path) : old.isSpared || isBelowAny(path, spared))
+        (spared.has(path) || (!undone.has(path) && (old.isSpared || isBelowAny(path, held))))
       )
         this.after.set(path, { ...old, isSpared: true });
       const next = this.after.get(path);
