@@ -31,6 +31,9 @@ const STEP = fc.oneof(
 
 const topOf = (path: string): string => path.split('/')[0]!;
 
+const copiesOf = (text: string | undefined, files: Files): number =>
+  Object.values(files).filter((each) => each === text).length;
+
 async function live(t: TestContext, steps: readonly (readonly [string, string])[]): Promise<void> {
   const { laptop, clone, volume, rollback } = await openSentLab(t);
   laptop.write({ '.gitignore': GITIGNORE, 'uploads/.gitkeep': '', 'index.html': 'first' });
@@ -42,6 +45,8 @@ async function live(t: TestContext, steps: readonly (readonly [string, string])[
   const results: Files[] = [];
   /** What containers wrote last to a path, with the versions of the source that it has stood in for. */
   const written = new Map<string, Set<string | undefined>>();
+  /** What a release has sent to each path. It may be a download of what a container had written. */
+  const sent = new Map<string, string | undefined>();
   const productions = new Set<string>();
 
   async function release(source: Files, run: Checkout['deploy'], isDeploy: boolean) {
@@ -55,7 +60,7 @@ async function live(t: TestContext, steps: readonly (readonly [string, string])[
       const [old, now, why] = [before[path], after[path], `${path}\n${text}`];
       if (old !== undefined && old !== now)
         assert.match(text, new RegExp(`(replace|delete|bring back).* ${path}`));
-      if (written.has(old!) && old !== now) {
+      if (written.has(old!) && sent.get(path) !== old && old !== now) {
         assert.ok(named.includes(path), `lost without a dangerous change: ${why}`);
         assert.ok(Object.values(after).includes(old!), `not kept: ${why}`);
       }
@@ -72,8 +77,9 @@ async function live(t: TestContext, steps: readonly (readonly [string, string])[
         assert.ok(stays, `the source has not arrived: ${why}`);
       }
       if (old === now) written.get(now!)?.add(source[path]);
-      // A version that was downloaded and has now been sent is the project's, unless it has returned from the kept files.
-      else if (now === source[path] && !Object.values(before).includes(now!)) written.delete(now!);
+      // A kept version that returns is moved, so only a sent one adds a copy.
+      else if (copiesOf(now, after) > copiesOf(now, before)) sent.set(path, now);
+      else sent.delete(path);
     }
     if (!isChanged) return;
     releases.push(source);
