@@ -96,12 +96,16 @@ async function awaitNetworkFeeds(swarm: Swarm, name: string): Promise<void> {
 
 /** Replaces all tasks. */
 async function update(swarm: Swarm, web: Service): Promise<void> {
-  const { service = assert.fail() } = await swarm.control.GetService({ serviceId: web.id });
-  const forceUpdate = service.spec.task.forceUpdate + 1;
-  await swarm.control.UpdateService({
-    serviceId: web.id,
-    serviceVersion: service.meta.version,
-    spec: { ...service.spec, task: { ...service.spec.task, forceUpdate } },
+  // The leader also writes the service, when it completes the previous update.
+  const forceUpdate = await until('the update is stored', TIMEOUT_MS, async () => {
+    const { service = assert.fail() } = await swarm.control.GetService({ serviceId: web.id });
+    const task = { ...service.spec.task, forceUpdate: service.spec.task.forceUpdate + 1 };
+    await swarm.control.UpdateService({
+      serviceId: web.id,
+      serviceVersion: service.meta.version,
+      spec: { ...service.spec, task },
+    });
+    return task.forceUpdate;
   });
   await until('all new tasks run', TIMEOUT_MS, async () => {
     const tasks = (await swarm.tasks(web)).filter(({ spec }) => spec.forceUpdate === forceUpdate);
