@@ -92,6 +92,7 @@ async function open(t: TestContext, { task = TASK, wasRebooted = false } = {}) {
     const Config = { Tty: false, Labels: { [TASK_ID_LABEL]: container.taskId } };
     const network = {
       HostConfig: {},
+      Mounts: [],
       NetworkSettings: { Networks: { n: { IPAddress: '10.0.0.2' } } },
     };
     return [200, { Id: 'c1', Config, State: { ...container, Pid: 7, Error: '' }, ...network }];
