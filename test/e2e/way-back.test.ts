@@ -21,29 +21,38 @@ async function skein(...args: readonly string[]): Promise<string> {
   return stdout + stderr;
 }
 
-const service = (script: string, volumes: readonly string[]) => ({
+const service = (script: string) => ({
   image: 'busybox',
   pull_policy: 'never',
   command: ['sh', '-c', script],
   stop_signal: 'SIGKILL',
-  volumes: [...volumes, `${lab.folder('journal')}:/journal`],
+  volumes: ['data:/data', `${lab.folder('journal')}:/journal`],
   deploy: { placement: { constraints: ['node.role==worker'] }, update_config: { monitor: '1s' } },
 });
 
-/** The journal gets a line for each migration, and for each start of the API with the schema that it finds. */
+/**
+ * The journal gets a line for each migration, and for each start of the API with the schema that it finds.
+ * The second version also changes the image of `files`, and `open` changes the API's stored variable.
+ */
 function deployOf(version: number, exitCode = 0): string[] {
   const migrate = `echo ${version} >/data/schema; echo migrate ${version} >>/journal/log; exit ${exitCode}`;
   const api = `echo api ${version} on $$(cat /data/schema) >>/journal/log; exec sleep 9999`;
   const services = {
-    files: service('echo photo >/uploads/a; exec sleep 9999', ['uploads:/uploads']),
-    migrate: service(migrate, ['data:/data']),
+    files: {
+      ...service('echo photo >/uploads/a; exec sleep 9999'),
+      image: version === 1 ? 'busybox' : 'files:2',
+      volumes: ['uploads:/uploads'],
+    },
+    migrate: service(migrate),
     api: {
-      ...service(api, ['data:/data']),
+      ...service(api),
+      environment: ['PASSWORD'],
       depends_on: { migrate: { condition: 'service_completed_successfully' } },
     },
   };
   const path = join(lab.folder('shop'), 'compose.yaml');
-  writeFileSync(path, JSON.stringify({ services, volumes: { data: {}, uploads: {} } }));
+  const volumes = { data: {}, uploads: {} };
+  writeFileSync(path, JSON.stringify({ 'x-skein': { variables: 'cluster' }, services, volumes }));
   return ['stack', 'deploy', '--resolve-image=never', '-c', path, 'shop'];
 }
 
@@ -73,6 +82,12 @@ async function restore(): Promise<void> {
 const lacksMigration = async (): Promise<boolean> =>
   (await lab.skein('problems')).stdout.includes('migration-missing');
 
+async function storePassword(value: string): Promise<void> {
+  const path = join(lab.folder('shop'), 'stored.env');
+  writeFileSync(path, `PASSWORD=${value}\n`);
+  await skein('env', 'import', '--stack=shop', '--yes', path);
+}
+
 async function open(): Promise<void> {
   lab = new Lab();
   const [{ engine, namespace }] = await Promise.all([lab.startEngine('e'), lab.startManager()]);
@@ -83,8 +98,11 @@ async function open(): Promise<void> {
   writeFileSync(passphrase, 'for this test only\n');
   const target = ['vault', lab.folder('vault'), `--passphrase-file=${passphrase}`];
   await skein('backup', 'target', 'create', ...target);
+  await engine.docker('tag', 'busybox', 'files:2');
+  await storePassword('first');
   await skein(...deployOf(1));
   await skein('backup', 'create', 'shop_data', 'shop_uploads');
+  await storePassword('second');
   await skein(...deployOf(2));
 }
 
@@ -92,7 +110,9 @@ describe('the way back from a migration', { skip }, () => {
   before(open);
   after(() => lab[Symbol.dispose]());
 
-  test('[BAK54] with the commands of a rollback, each version starts only on its own data', async () => {
+  test('[BAK54] [CHG54] with the commands of a rollback, each version starts only on its own data', async () => {
+    const { stderr } = await lab.skein('stack', 'rollback', 'shop');
+    assert.match(stderr, /it has 2 dangerous changes/, 'without the restore');
     const output = await skein('stack', 'rollback', '--dry-run', 'shop');
     assert.equal(await journalOf(() => follow(output)), 'api 1 on 1');
     assert.equal(await lacksMigration(), false);

@@ -3,7 +3,7 @@ import { Flags } from '@oclif/core';
 import type { Plan } from '../../shared/client/deploy/steps.ts';
 import { dangerTexts } from '../../shared/client/deploy/warnings/warnings.ts';
 import { CommandError, ExitCode } from './command-error.ts';
-import { warningsOf } from './present/plan.ts';
+import { namesText, warningsOf } from './present/plan.ts';
 import { ask, type Terminal } from './terminal/terminal.ts';
 
 export const yesFlag = {
@@ -81,8 +81,10 @@ export const needsYes = (flags: DangerFlags): boolean => flags.yes !== true && i
 export function refuseScript({ dangers = [] }: Plan, flags: DangerFlags): void {
   const refused = dangers.filter(({ code }) => code !== 'started');
   if (refused.length === 0 || !needsYes(flags)) return;
+  const stopped = dangers.flatMap(({ code, service }) => (code === 'started' ? service : []));
+  const outcome = stopped.length === 0 ? '' : `. Still stopped: ${namesText(stopped)}`;
   throw new CommandError([
-    `cannot apply the plan: it has ${countText(refused)}, and there is no terminal to ask; nothing was changed`,
+    `cannot apply the plan: it has ${countText(refused)}, and there is no terminal to ask; nothing was changed${outcome}`,
     ...refused.map(({ text }) => `  ${text}`),
     `To apply ${refused.length === 1 ? 'it' : 'them'}, ${withYesText(flags)}`,
   ]);

@@ -365,7 +365,7 @@ test('[CHG53] a rollback to before a stored value was replaced is dangerous', as
     await run('stack:rollback', '--detach', '--refuse-dangerous', '2');
     await assert.rejects(
       run('stack:rollback', '--detach', '1'),
-      namesOnly(/earlier value of the stored SECRET_1, .* the earlier commit/),
+      namesOnly(/earlier value of the stored SECRET_1, .* revert the later commits/),
       use.join(),
     );
   }

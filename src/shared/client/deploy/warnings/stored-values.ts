@@ -89,7 +89,7 @@ export async function storedValueDangers(
     const names = listText(replacedIn(specs, variables, payloadOf, isRollback));
     if (names === '') return [];
     if (isRollback) {
-      const text = `service ${name} gets back an earlier value of the stored ${names}, which may no longer work. If you want only the earlier code, check out the earlier commit and deploy that instead`;
+      const text = `service ${name} gets back an earlier value of the stored ${names}, which may no longer work. If you want only the earlier code, revert the later commits and deploy that instead`;
       return warning('earlier-value', name, '', text);
     }
     const text = `service ${name} does not get the stored value of ${names}, because the files lack "x-skein: { variables: cluster }". Add that, or delete the stored variables with "skein env rm"`;
