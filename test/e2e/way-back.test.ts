@@ -143,6 +143,14 @@ describe('the way back from a migration', { skip }, () => {
     },
   );
 
+  longTest('[CHG54] a database needs --yes for a password older than its data', async () => {
+    await storePassword('third');
+    await skein('backup', 'create', 'shop_data', 'shop_uploads');
+    await skein(...deployOf(5));
+    const output = await skein('stack', 'rollback', '--dry-run', 'shop');
+    await assert.rejects(follow(output), /Still stopped: shop_api\n.*stored PASSWORD, which may/);
+  });
+
   longTest('[BAK67] a rollback works without the backup target', async () => {
     await skein(...deployOf(4));
     await skein('backup', 'create', 'shop_data', 'shop_uploads');

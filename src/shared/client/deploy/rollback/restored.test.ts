@@ -8,7 +8,14 @@ import { Release } from '../../../wire/gen/releases.ts';
 import { ServiceSpec } from '../../../wire/gen/specs.ts';
 import { MountType } from '../../../wire/gen/types.ts';
 import { NamedVolume } from '../../../wire/gen/volumes.ts';
-import { withoutDangersEndedByRestore } from './restored.ts';
+import { restoreOf } from './restored.ts';
+
+const mount = (source: string, keys = {}): object => ({
+  type: MountType.VOLUME,
+  source,
+  target: `/${source}`,
+  ...keys,
+});
 
 /** The backup is of 1000, the bad release of 2000, the stop of 3000 and the restore of 4000. */
 const WAY_BACK = {
@@ -16,70 +23,70 @@ const WAY_BACK = {
   stoppedMs: 3000,
   isStopped: true,
   rewinds: [{ at: 4000, to: 1000 }],
-  usedBy: ['shop_api'],
-  otherMounts: [] as object[],
-  codes: ['started', 'earlier-value', 'downgrade', 'port-exposed'],
+  mounts: [mount('data')],
+  addedMounts: [] as object[],
 };
 
-function planAfter(changes: Partial<typeof WAY_BACK> = {}) {
-  const way = { ...WAY_BACK, ...changes };
-  const mounts = [{ type: MountType.VOLUME, source: 'data', target: '/data' }, ...way.otherMounts];
-  const running = ServiceSpec.create({
-    annotations: { name: 'shop_api' },
+const specWith = (mounts: object[]) =>
+  ServiceSpec.create({
+    annotations: { name: 'api' },
     mode: { case: 'replicated', value: { replicas: 1n } },
-    task: { runtime: { case: 'container', value: { image: 'api:2', mounts } } },
+    task: { runtime: { case: 'container', value: { mounts } } },
   });
+
+function restoreAfter(changes: Partial<typeof WAY_BACK> = {}) {
+  const way = { ...WAY_BACK, ...changes };
+  const running = specWith([...way.mounts, ...way.addedMounts]);
   const spec = way.isStopped ? stoppedSpec(running) : running;
   const rewinds = way.rewinds.map(({ at, to }) => ({ at: timestampOf(at), to: timestampOf(to) }));
-  const dangers = way.codes.map((code) => ({ code, service: 'shop_api', text: code }));
-  const plan = { refusals: [], changes: [], steps: [], services: [], dangers, warnings: way.codes };
-  return withoutDangersEndedByRestore(plan, {
+  const backupAt = timestampOf(1000);
+  return restoreOf({
     services: [Service.create({ spec, meta: { updatedAt: timestampOf(way.stoppedMs) } })],
+    earlier: [specWith(way.mounts)],
+    later: way.releases.map((ms) => Release.create({ time: timestampOf(ms) })),
     volumes: [
-      NamedVolume.create({ name: 'data', usedBy: way.usedBy, record: { rewinds } }),
-      NamedVolume.create({ name: 'cache', usedBy: way.usedBy, record: {} }),
-      NamedVolume.create({ name: 'sent', usedBy: way.usedBy, record: { hasOnlySentFiles: true } }),
+      NamedVolume.create({ name: 'data', backupAt, record: { rewinds } }),
+      NamedVolume.create({ name: 'unrestored', backupAt, record: {} }),
+      NamedVolume.create({ name: 'cache', record: {} }),
+      NamedVolume.create({ name: 'sent', backupAt, record: { hasOnlySentFiles: true } }),
     ],
     reports: () => UNREPORTED,
-    later: way.releases.map((ms) => Release.create({ time: timestampOf(ms) })),
   });
 }
 
-const dangersAfter = (changes: Partial<typeof WAY_BACK>) =>
-  planAfter(changes).dangers?.map(({ code }) => code);
+const also = (...args: Parameters<typeof mount>) => ({ mounts: [mount('data'), mount(...args)] });
 
-const mount = (source: string, keys = {}) => ({
-  otherMounts: [{ type: MountType.VOLUME, source, target: '/other', ...keys }],
+test('[CHG54] a restore undoes the time between its backup and itself', () => {
+  const { hasUndone, covers } = restoreAfter() ?? assert.fail();
+  assert.deepEqual([500, 1500, 4500].map(hasUndone), [false, true, false]);
+  assert.equal(covers('another'), false);
+  for (const changes of [{}, also('sent'), also('cache', { readonly: true })])
+    assert.equal(restoreAfter(changes)?.covers('api'), true);
 });
 
-test('[CHG54] after a restore, earlier values and images are no dangers, but all others stay', () => {
-  assert.deepEqual(planAfter().warnings, ['started', 'earlier-value', 'port-exposed']);
-  for (const changes of [{}, mount('sent'), mount('cache', { readonly: true })])
-    assert.deepEqual(dangersAfter(changes), ['started', 'port-exposed']);
-});
-
-test('[CHG54] both stay unless a restore has undone all later releases, and something is stopped', () => {
+test('[CHG54] it counts only if it is whole, follows the stop, and undoes all later releases', () => {
   const cases = {
     'no restore': { rewinds: [] },
+    'no backup': { mounts: [mount('cache')] },
+    'only some of the volumes': also('unrestored'),
+    'nothing is stopped': { isStopped: false },
+    'a stop after the restore': { stoppedMs: 5000 },
     'no later release': { releases: [] },
     'a backup of a later release': { releases: [2000, 500] },
     'a release after the restore': { releases: [5000, 2000] },
     'a reverted restore': { rewinds: [...WAY_BACK.rewinds, { at: 5000, to: 3500 }] },
-    "another stack's restore": { usedBy: ['blog_api'] },
-    'nothing to start': { codes: ['earlier-value', 'downgrade'] },
   };
   for (const [name, changes] of Object.entries(cases))
-    assert.deepEqual(dangersAfter(changes), { ...WAY_BACK, ...changes }.codes, name);
+    assert.equal(restoreAfter(changes), undefined, name);
 });
 
-test('[CHG54] a downgrade stays if the current image may have written any of the data', () => {
+test('[CHG54] it does not cover a service that writes other data too', () => {
   const cases = {
-    'it runs': { isStopped: false },
-    'it ran after the restore': { stoppedMs: 5000 },
-    'another volume': mount('cache'),
-    'a volume without a record': mount('unknown'),
-    'a host path': mount('/srv/data', { type: MountType.BIND }),
+    'a volume without backups': also('cache'),
+    'a volume without a record': also('unknown'),
+    'a host path': also('/srv/data', { type: MountType.BIND }),
+    'a volume of a later release': { addedMounts: [mount('unrestored')] },
   };
   for (const [name, changes] of Object.entries(cases))
-    assert.deepEqual(dangersAfter(changes), ['started', 'downgrade', 'port-exposed'], name);
+    assert.equal(restoreAfter(changes)?.covers('api'), false, name);
 });
