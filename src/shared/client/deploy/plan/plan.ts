@@ -7,7 +7,7 @@ import type { Cluster } from '../../cluster.ts';
 import { reportsIn } from '../../reported-data.ts';
 import { Draft, nameOf } from '../draft.ts';
 import { fileDangers, payloadFinder } from '../warnings/file-dangers.ts';
-import type { Restore } from '../rollback/restored.ts';
+import type { Restore } from '../../consequences/restored.ts';
 import { storedValueDangers } from '../warnings/stored-values.ts';
 import type { PlannedObjects } from '../resolving.ts';
 import { lostAddressWarnings } from '../compose/fixed-addresses.ts';

@@ -20,7 +20,7 @@ import { leavesOf } from '../../consequences/setting-values.ts';
 import { reportsIn } from '../../reported-data.ts';
 import { recordOf } from '../../variables-label.ts';
 import { type Draft, nameOf } from '../draft.ts';
-import type { Restore } from '../rollback/restored.ts';
+import type { Restore } from '../../consequences/restored.ts';
 
 const unescaped = (text: string): string => text.replaceAll(LITERAL_BRACES, '{{');
 

@@ -4,15 +4,15 @@
  * `earlier-value` and `downgrade` protect what the later releases have written. Once a restore has taken that away,
  * the earlier passwords and images are those that fit, and a refusal would only leave the services stopped.
  */
-import { lacksWritesAt } from '../../../model/backups/volume-rewinds.ts';
-import { specDataUses } from '../../../model/data/data.ts';
-import type { Reports } from '../../../model/services/databases.ts';
-import { isStopped } from '../../../model/stopped.ts';
-import { millisOf } from '../../../model/time.ts';
-import type { Service } from '../../../wire/gen/objects.ts';
-import type { Release } from '../../../wire/gen/releases.ts';
-import type { ServiceSpec } from '../../../wire/gen/specs.ts';
-import type { NamedVolume } from '../../../wire/gen/volumes.ts';
+import { lacksWritesAt } from '../../model/backups/volume-rewinds.ts';
+import { specDataUses } from '../../model/data/data.ts';
+import type { Reports } from '../../model/services/databases.ts';
+import { isStopped } from '../../model/stopped.ts';
+import { millisOf } from '../../model/time.ts';
+import type { Service } from '../../wire/gen/objects.ts';
+import type { Release } from '../../wire/gen/releases.ts';
+import type { ServiceSpec } from '../../wire/gen/specs.ts';
+import type { NamedVolume } from '../../wire/gen/volumes.ts';
 
 type Stack = {
   readonly services: readonly Service[];

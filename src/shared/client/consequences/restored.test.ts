@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { UNREPORTED } from '../../../model/data/data.ts';
-import { stoppedSpec } from '../../../model/stopped.ts';
-import { timestampOf } from '../../../model/time.ts';
-import { Service } from '../../../wire/gen/objects.ts';
-import { Release } from '../../../wire/gen/releases.ts';
-import { ServiceSpec } from '../../../wire/gen/specs.ts';
-import { MountType } from '../../../wire/gen/types.ts';
-import { NamedVolume } from '../../../wire/gen/volumes.ts';
+import { UNREPORTED } from '../../model/data/data.ts';
+import { stoppedSpec } from '../../model/stopped.ts';
+import { timestampOf } from '../../model/time.ts';
+import { Service } from '../../wire/gen/objects.ts';
+import { Release } from '../../wire/gen/releases.ts';
+import { ServiceSpec } from '../../wire/gen/specs.ts';
+import { MountType } from '../../wire/gen/types.ts';
+import { NamedVolume } from '../../wire/gen/volumes.ts';
 import { restoreOf } from './restored.ts';
 
 const mount = (source: string, keys = {}): object => ({
