@@ -32,7 +32,7 @@ const service = (script: string) => ({
 
 /**
  * The journal gets a line for each migration, and for each start of the API with the schema that it finds.
- * The second version also changes the image of `files`, and `open` changes the API's stored variable.
+ * The second version also changes the image of `files`.
  */
 function deployOf(version: number, exitCode = 0): string[] {
   const migrate = `echo ${version} >/data/schema; echo migrate ${version} >>/journal/log; exit ${exitCode}`;
@@ -102,7 +102,6 @@ async function open(): Promise<void> {
   await storePassword('first');
   await skein(...deployOf(1));
   await skein('backup', 'create', 'shop_data', 'shop_uploads');
-  await storePassword('second');
   await skein(...deployOf(2));
 }
 
@@ -112,7 +111,7 @@ describe('the way back from a migration', { skip }, () => {
 
   test('[BAK54] [CHG54] with the commands of a rollback, each version starts only on its own data', async () => {
     const { stderr } = await lab.skein('stack', 'rollback', 'shop');
-    assert.match(stderr, /it has 2 dangerous changes/, 'without the restore');
+    assert.match(stderr, /shop_files returns to its earlier image/, 'without the restore');
     const output = await skein('stack', 'rollback', '--dry-run', 'shop');
     assert.equal(await journalOf(() => follow(output)), 'api 1 on 1');
     assert.equal(await lacksMigration(), false);
@@ -143,12 +142,19 @@ describe('the way back from a migration', { skip }, () => {
     },
   );
 
-  longTest('[CHG54] a database needs --yes for a password older than its data', async () => {
-    await storePassword('third');
+  longTest('[CHG55] an earlier password needs --yes before anything is stopped', async () => {
+    await storePassword('second');
     await skein('backup', 'create', 'shop_data', 'shop_uploads');
     await skein(...deployOf(5));
-    const output = await skein('stack', 'rollback', '--dry-run', 'shop');
-    await assert.rejects(follow(output), /Still stopped: shop_api\n.*stored PASSWORD, which may/);
+    const dryRun = ['stack', 'rollback', '--dry-run', 'shop'];
+    const { code, stderr } = await lab.skein(...dryRun);
+    assert.equal(code, 1);
+    assert.match(stderr, /leave the services stopped\n.*stored PASSWORD, which may/);
+    assert.doesNotMatch(stderr, /skein service stop/);
+    const output = await skein(...dryRun, '--yes');
+    await assert.rejects(follow(output.replace(/ --yes$/m, '')), /Still stopped: shop_api\n/);
+    assert.equal(await journalOf(() => follow(output)), 'api 2 on 2');
+    await storePassword('first');
   });
 
   longTest('[BAK67] a rollback works without the backup target', async () => {

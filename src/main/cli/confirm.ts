@@ -73,19 +73,20 @@ export const isPlainScript = (flags: DangerFlags): boolean =>
 
 export const needsYes = (flags: DangerFlags): boolean => flags.yes !== true && isPlainScript(flags);
 
-/**
- * A script is refused where a person would be asked (CHG21). Compose starts stopped services too, so that only warns.
- *
- * @throws CommandError with the dangers that need --yes
- */
-export function refuseScript({ dangers = [] }: Plan, flags: DangerFlags): void {
-  const refused = dangers.filter(({ code }) => code !== 'started');
+/** A script is refused where a person would be asked (CHG21). Compose starts stopped services too, so that only warns. */
+export const refusedTexts = ({ dangers = [] }: Plan): string[] =>
+  dangers.flatMap(({ code, text }) => (code === 'started' ? [] : text));
+
+/** @throws CommandError with the dangers that need --yes */
+export function refuseScript(plan: Plan, flags: DangerFlags): void {
+  const { dangers = [] } = plan;
+  const refused = refusedTexts(plan);
   if (refused.length === 0 || !needsYes(flags)) return;
   const stopped = dangers.flatMap(({ code, service }) => (code === 'started' ? service : []));
   const outcome = stopped.length === 0 ? '' : `. Still stopped: ${namesText(stopped)}`;
   throw new CommandError([
     `cannot apply the plan: it has ${countText(refused)}, and there is no terminal to ask; nothing was changed${outcome}`,
-    ...refused.map(({ text }) => `  ${text}`),
+    ...refused.map((text) => `  ${text}`),
     `To apply ${refused.length === 1 ? 'it' : 'them'}, ${withYesText(flags)}`,
   ]);
 }

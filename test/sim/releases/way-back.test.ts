@@ -1,6 +1,8 @@
 /** The advice after a release that has migrated the data and was rolled back. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { dryRunRollback } from '../../../src/main/cli/deploy/rollback-dry-run.ts';
+import { processTerminal } from '../../../src/main/cli/terminal/terminal.ts';
 import { changeBackupState } from '../../../src/main/workloads/volumes/backup-state.ts';
 import { putTarget } from '../../../src/main/workloads/volumes/backups/stored.ts';
 import { decide, unknownBackups } from '../../../src/main/workloads/volumes/backups/unknown.ts';
@@ -77,7 +79,7 @@ test('[BAK54] a failed deploy and a rollback refer to a dry run, which has the c
   const { release } = await shop.nodes.during(planRollback(cluster, 'shop', 1));
   const { warnings } = await shop.nodes.during(beforeRollback(cluster, release));
   assert.match(warnings.join(), REFERRAL);
-  assert.match((await shop.nodes.during(forDryRun(cluster, release))).join(), WAY_BACK);
+  assert.match((await shop.nodes.during(forDryRun(cluster, release))).warnings.join(), WAY_BACK);
 });
 
 test('[BAK54] a rollback refers to its own dry run, which says that the point is of an older release', async () => {
@@ -87,9 +89,34 @@ test('[BAK54] a rollback refers to its own dry run, which says that the point is
   const { release } = await shop.nodes.during(planRollback(cluster, 'shop'));
   const { warnings } = await shop.nodes.during(beforeRollback(cluster, release));
   assert.match(warnings.join(), /is monday .* "skein stack rollback --dry-run shop 2" shows/);
-  const advice = (await shop.nodes.during(forDryRun(cluster, release))).join();
+  const advice = (await shop.nodes.during(forDryRun(cluster, release))).warnings.join();
   assert.match(advice, /Its data belongs to release 1, not to release 2\. /);
   assert.match(advice, WAY_BACK);
+});
+
+/** What a script's dry run prints, and its error. */
+async function dryRun(shop: Shop, number: number, yes = false): Promise<string> {
+  let printed = '';
+  const err = (text: string): void => void (printed += text);
+  const terminal = { ...processTerminal(), out: () => undefined, err };
+  const run = dryRunRollback(shop.connect(), terminal, { stack: 'shop', number }, { yes });
+  await shop.nodes.during(run.catch((error) => (printed += `Error: ${error.message}`)));
+  return printed.trim();
+}
+
+test('[CHG55] a script gets no commands whose rollback would be refused', async () => {
+  const shop = await backedUpShop();
+  assert.equal(await shop.deploy(migrated('2')), 'ok');
+  assert.match(await dryRun(shop, 1), WAY_BACK);
+  const routes = [{ host: 'shop.test', port: 80, tls: 'off', allow: ['10.0.0.0/8'] }];
+  const closed = { web: { ...web('1'), 'x-skein': { routes } } };
+  for (const tag of ['3', '4'])
+    assert.equal(await shop.deploy({ ...migrated(tag), ...closed }), 'ok');
+  const [refused, referred] = [await dryRun(shop, 1), await dryRun(shop, 3)];
+  assert.match(refused, /Error: cannot print the way back.*\n {2}route shop.test loses its allow/);
+  assert.match(referred, /"skein stack rollback --dry-run shop 1" shows the way back$/);
+  assert.doesNotMatch(refused + referred, /service stop/);
+  assert.match(await dryRun(shop, 1, true), /monday && skein stack rollback shop 1 --yes$/);
 });
 
 for (const [without, isConfigured, advice] of [

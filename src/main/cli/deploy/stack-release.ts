@@ -1,7 +1,6 @@
 /** What `stack deploy` and `stack rollback` share: the lock, and applying a plan as a release on the terminal. */
 import { Flags } from '@oclif/core';
 import type { Cluster } from '../../../shared/client/cluster.ts';
-import { requireAccepted } from '../../../shared/client/deploy/apply/apply.ts';
 import {
   type Driven,
   type PlannedRelease,
@@ -12,10 +11,10 @@ import { requireFilesBack } from '../../../shared/client/deploy/rollback/kept-fi
 import { ReleaseError, RolloutError } from '../../../shared/client/deploy/failures.ts';
 import type { LockOptions, StackLock } from '../../../shared/client/deploy/apply/lock.ts';
 import { resuming } from '../../../shared/client/deploy/apply/resume.ts';
-import { planRollback, type Rollback } from '../../../shared/client/deploy/rollback/rollback.ts';
+import type { Rollback } from '../../../shared/client/deploy/rollback/rollback.ts';
 import type { Plan } from '../../../shared/client/deploy/steps.ts';
 import { deployWarnings } from '../../../shared/client/deploy/warnings/warnings.ts';
-import { beforeRollback, forDryRun } from '../../../shared/client/deploy/rollback/way-back.ts';
+import { beforeRollback } from '../../../shared/client/deploy/rollback/way-back.ts';
 import { whyOf } from '../../../shared/kit/why.ts';
 import { RELEASES } from '../../../shared/model/services/releases.ts';
 import type { Diagnosis } from '../../../shared/client/diagnosis/diagnosis.ts';
@@ -43,7 +42,6 @@ import { waitFlags } from '../service/flags.ts';
 import type { Terminal } from '../terminal/terminal.ts';
 import { singleLine } from '../terminal/terminal-text.ts';
 import { showRollout, timeoutMsOf } from '../rollout/wait.ts';
-import { requireApproved } from '../../../shared/client/deploy/apply/approval.ts';
 
 export const releaseFlags = {
   message: Flags.string({
@@ -86,22 +84,7 @@ export const lockOptions = (
   onNote: (text) => terminal.err(`${singleLine(text)}\n`),
 });
 
-/** Plans a rollback, and prints its target and its warnings. */
-export async function preparedRollback(
-  cluster: Cluster,
-  terminal: Terminal,
-  stack: string,
-  number: number | undefined,
-): Promise<Rollback> {
-  const rollback = await planRollback(cluster, stack, number);
-  requireAccepted(rollback.plan);
-  await requireApproved(cluster, rollback.plan);
-  await printRollback(cluster, terminal, rollback);
-  terminal.err(warningsOf(await forDryRun(cluster, rollback.release)));
-  return rollback;
-}
-
-async function printRollback(
+export async function printRollback(
   cluster: Cluster,
   terminal: Terminal,
   { desired, plan, release }: Rollback,
@@ -230,9 +213,9 @@ export class LockedStack {
       onRollback: async (rollback) => {
         await printRollback(cluster, terminal, rollback);
         if (deployed !== undefined) return;
-        const { warnings, hasPoint } = await beforeRollback(cluster, rollback.release);
+        const { warnings, way } = await beforeRollback(cluster, rollback.release);
         terminal.err(warningsOf(warnings));
-        if (hasPoint)
+        if (way !== undefined)
           await askOnTerminal(this.#flags, 'This rollback keeps the current data. ', signal);
       },
       onUndo: ({ steps, warnings = [] }) => {

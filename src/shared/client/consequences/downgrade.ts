@@ -22,23 +22,19 @@ function findingOf(spec: ServiceSpec): Finding {
  * The restored services whose image returns to data that another image writes.
  *
  * @param stored the services that `restored` replaces, under whatever names
+ * @param undone those among them whose writes a restore has taken away
  */
-function downgradedAmong(
+export function downgrades(
   stored: readonly ServiceSpec[],
   restored: readonly ServiceSpec[],
   reports: Reports,
-): ServiceSpec[] {
+  undone: readonly ServiceSpec[] = [],
+): Finding[] {
   const isJob = jobTest(stored);
   const returning = restored.filter((spec) => !stored.some((each) => keepsImage(spec, each)));
   const earlier = stored
     .filter((spec) => !isJob(spec) && !isRun(spec.annotations) && !choosesRollback(spec))
-    .filter((spec) => !restored.some((each) => keepsImage(each, spec)))
+    .filter((spec) => !undone.includes(spec) && !restored.some((each) => keepsImage(each, spec)))
     .flatMap((spec) => earlierWritersOf(spec, returning, reports));
-  return [...new Set(earlier)];
+  return [...new Set(earlier)].map(findingOf);
 }
-
-export const downgrades = (
-  stored: readonly ServiceSpec[],
-  restored: readonly ServiceSpec[],
-  reports: Reports,
-): Finding[] => downgradedAmong(stored, restored, reports).map(findingOf);

@@ -4,11 +4,11 @@ import { UNREPORTED } from '../../model/data/data.ts';
 import { stoppedSpec } from '../../model/stopped.ts';
 import { timestampOf } from '../../model/time.ts';
 import { Service } from '../../wire/gen/objects.ts';
-import { Release } from '../../wire/gen/releases.ts';
+import { Release, WayBack } from '../../wire/gen/releases.ts';
 import { ServiceSpec } from '../../wire/gen/specs.ts';
 import { MountType } from '../../wire/gen/types.ts';
 import { NamedVolume } from '../../wire/gen/volumes.ts';
-import { restoreOf } from './restored.ts';
+import { isRestored } from './restored.ts';
 
 const mount = (source: string, keys = {}): object => ({
   type: MountType.VOLUME,
@@ -24,7 +24,7 @@ const WAY_BACK = {
   isStopped: true,
   rewinds: [{ at: 4000, to: 1000 }],
   mounts: [mount('data')],
-  addedMounts: [] as object[],
+  wayBack: undefined as WayBack | undefined,
 };
 
 const specWith = (mounts: object[]) =>
@@ -34,42 +34,37 @@ const specWith = (mounts: object[]) =>
     task: { runtime: { case: 'container', value: { mounts } } },
   });
 
-function restoreAfter(changes: Partial<typeof WAY_BACK> = {}) {
+function isRestoredAfter(changes: Partial<typeof WAY_BACK> = {}): boolean {
   const way = { ...WAY_BACK, ...changes };
-  const running = specWith([...way.mounts, ...way.addedMounts]);
+  const running = specWith(way.mounts);
   const spec = way.isStopped ? stoppedSpec(running) : running;
   const rewinds = way.rewinds.map(({ at, to }) => ({ at: timestampOf(at), to: timestampOf(to) }));
-  const backupAt = timestampOf(1000);
-  return restoreOf({
-    services: [Service.create({ spec, meta: { updatedAt: timestampOf(way.stoppedMs) } })],
-    earlier: [specWith(way.mounts)],
+  const records = { data: { rewinds }, unrestored: {}, sent: { hasOnlySentFiles: true } };
+  return isRestored(Service.create({ spec, meta: { updatedAt: timestampOf(way.stoppedMs) } }), {
     later: way.releases.map((ms) => Release.create({ time: timestampOf(ms) })),
-    volumes: [
-      NamedVolume.create({ name: 'data', backupAt, record: { rewinds } }),
-      NamedVolume.create({ name: 'unrestored', backupAt, record: {} }),
-      NamedVolume.create({ name: 'cache', record: {} }),
-      NamedVolume.create({ name: 'sent', backupAt, record: { hasOnlySentFiles: true } }),
-    ],
+    volumes: Object.entries(records).map(([name, record]) =>
+      NamedVolume.create({ name, record: { name, ...record } }),
+    ),
     reports: () => UNREPORTED,
+    wayBack: way.wayBack,
   });
 }
 
 const also = (...args: Parameters<typeof mount>) => ({ mounts: [mount('data'), mount(...args)] });
 
-test('[CHG54] a restore undoes the time between its backup and itself', () => {
-  const { hasUndone, covers } = restoreAfter() ?? assert.fail();
-  assert.deepEqual([500, 1500, 4500].map(hasUndone), [false, true, false]);
-  assert.equal(covers('another'), false);
-  for (const changes of [{}, also('sent'), also('cache', { readonly: true })])
-    assert.equal(restoreAfter(changes)?.covers('api'), true);
-});
+const COVERED = [{}, also('sent'), also('unrestored', { readonly: true })];
+const OTHER_DATA = {
+  'another volume': also('unrestored'),
+  'a volume without a record': also('unknown'),
+  'a host path': also('/srv/data', { type: MountType.BIND }),
+};
 
-test('[CHG54] it counts only if it is whole, follows the stop, and undoes all later releases', () => {
+test('[CHG54] a restore counts if it has all that the service writes, follows the stop, and undoes all later releases', () => {
+  for (const changes of COVERED) assert.equal(isRestoredAfter(changes), true);
   const cases = {
+    ...OTHER_DATA,
     'no restore': { rewinds: [] },
-    'no backup': { mounts: [mount('cache')] },
-    'only some of the volumes': also('unrestored'),
-    'nothing is stopped': { isStopped: false },
+    'no stop': { isStopped: false },
     'a stop after the restore': { stoppedMs: 5000 },
     'no later release': { releases: [] },
     'a backup of a later release': { releases: [2000, 500] },
@@ -77,16 +72,17 @@ test('[CHG54] it counts only if it is whole, follows the stop, and undoes all la
     'a reverted restore': { rewinds: [...WAY_BACK.rewinds, { at: 5000, to: 3500 }] },
   };
   for (const [name, changes] of Object.entries(cases))
-    assert.equal(restoreAfter(changes), undefined, name);
+    assert.equal(isRestoredAfter(changes), false, name);
 });
 
-test('[CHG54] it does not cover a service that writes other data too', () => {
-  const cases = {
-    'a volume without backups': also('cache'),
-    'a volume without a record': also('unknown'),
-    'a host path': also('/srv/data', { type: MountType.BIND }),
-    'a volume of a later release': { addedMounts: [mount('unrestored')] },
-  };
-  for (const [name, changes] of Object.entries(cases))
-    assert.equal(restoreAfter(changes)?.covers('api'), false, name);
+function isPredicted(changes: object, stop = ['api']): boolean {
+  const wayBack = WayBack.create({ stop, lacking: ['unrestored'] });
+  return isRestoredAfter({ ...changes, isStopped: false, rewinds: [], wayBack });
+}
+
+test('[CHG55] before the stop, the way back predicts the same', () => {
+  for (const changes of COVERED) assert.equal(isPredicted(changes), true);
+  for (const [name, changes] of Object.entries(OTHER_DATA))
+    assert.equal(isPredicted(changes), false, name);
+  assert.equal(isPredicted({}, ['another']), false);
 });

@@ -1,8 +1,8 @@
 /**
- * The last step of the way back from a migration: a rollback of a stack that was stopped and then restored (CHG54).
+ * The way back from a migration: a rollback of services that were stopped and then restored (CHG54).
  *
- * `earlier-value` and `downgrade` protect what the later releases have written. Once a restore has taken that away,
- * the earlier passwords and images are those that fit, and a refusal would only leave the services stopped.
+ * `downgrade` protects what the current image has written. Once a restore has taken that away, the earlier image is the
+ * one that fits. Other dangers outlast the restore: an earlier password may have been revoked or changed elsewhere.
  */
 import { lacksWritesAt } from '../../model/backups/volume-rewinds.ts';
 import { specDataUses } from '../../model/data/data.ts';
@@ -10,59 +10,39 @@ import type { Reports } from '../../model/services/databases.ts';
 import { isStopped } from '../../model/stopped.ts';
 import { millisOf } from '../../model/time.ts';
 import type { Service } from '../../wire/gen/objects.ts';
-import type { Release } from '../../wire/gen/releases.ts';
-import type { ServiceSpec } from '../../wire/gen/specs.ts';
+import type { Release, WayBack } from '../../wire/gen/releases.ts';
+import type { VolumeRecord } from '../../wire/gen/volume_records.ts';
 import type { NamedVolume } from '../../wire/gen/volumes.ts';
 
 type Stack = {
-  readonly services: readonly Service[];
-  /** The services of the release that the rollback returns to. */
-  readonly earlier: readonly ServiceSpec[];
-  /** The releases that it undoes. */
+  /** The releases that the rollback undoes. */
   readonly later: readonly Release[];
   readonly volumes: readonly NamedVolume[];
   readonly reports: Reports;
+  /** A stop and a restore that have yet to happen. */
+  readonly wayBack?: WayBack | undefined;
 };
 
-export type Restore = {
-  /** Whether the restored data is from before this time, and the restore came after it. */
-  readonly hasUndone: (timeMs: number) => boolean;
-  /** Whether this service is stopped, and all that it writes was restored. */
-  readonly covers: (service: string) => boolean;
-};
-
-/**
- * Undefined unless the earlier release's volumes with backups have all been restored since the last service was
- * stopped, to data from before the later releases.
- */
-export function restoreOf(stack: Stack): Restore | undefined {
-  const { services, earlier, later, volumes, reports } = stack;
-  const writtenBy = (spec: ServiceSpec) =>
-    specDataUses(spec, reports(spec)).filter(({ writes }) => writes);
-  const names = new Set(earlier.flatMap(writtenBy).map(({ name }) => name));
-  const backedUp = volumes.filter(
-    ({ name, backupAt, record }) =>
-      names.has(name) && backupAt !== undefined && !record?.hasOnlySentFiles,
-  );
-  const stopped = services.filter(({ spec }) => isStopped(spec));
-  if (backedUp.length === 0 || stopped.length === 0 || later.length === 0) return undefined;
-  const hasUndone = (timeMs: number): boolean =>
-    backedUp.every(({ record }) => record !== undefined && lacksWritesAt(record, timeMs));
-  const stoppedMs = Math.max(...stopped.map(({ meta }) => millisOf(meta.updatedAt)));
-  if (!hasUndone(stoppedMs) || !later.every(({ time }) => hasUndone(millisOf(time))))
-    return undefined;
-  const isRestored = (name: string): boolean => {
+/** Whether the service was stopped, and all that it writes was then restored to before the later releases. */
+export function isRestored(
+  { spec, meta }: Service,
+  { later, volumes, reports, wayBack }: Stack,
+): boolean {
+  if (later.length === 0 || !(isStopped(spec) || wayBack?.stop.includes(spec.annotations.name)))
+    return false;
+  const times = [meta.updatedAt, ...later.map(({ time }) => time)].map(millisOf);
+  const isEarlier = (record: VolumeRecord): boolean =>
+    wayBack === undefined
+      ? times.every((timeMs) => lacksWritesAt(record, timeMs))
+      : !wayBack.lacking.includes(record.name);
+  const isRestoredVolume = (name: string): boolean => {
     const copies = volumes.filter((volume) => volume.name === name);
     return (
       copies.length > 0 &&
-      copies.every((copy) => backedUp.includes(copy) || copy.record?.hasOnlySentFiles)
+      copies.every(({ record }) => record && (record.hasOnlySentFiles || isEarlier(record)))
     );
   };
-  const covers = (service: string): boolean =>
-    stopped.some(
-      ({ spec }) =>
-        spec.annotations.name === service &&
-        writtenBy(spec).every(({ name, scope }) => scope === 'service' && isRestored(name)),
-    );
-  return { hasUndone, covers };
+  return specDataUses(spec, reports(spec)).every(
+    ({ name, scope, writes }) => !writes || (scope === 'service' && isRestoredVolume(name)),
+  );
 }

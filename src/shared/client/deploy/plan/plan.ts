@@ -7,7 +7,6 @@ import type { Cluster } from '../../cluster.ts';
 import { reportsIn } from '../../reported-data.ts';
 import { Draft, nameOf } from '../draft.ts';
 import { fileDangers, payloadFinder } from '../warnings/file-dangers.ts';
-import type { Restore } from '../../consequences/restored.ts';
 import { storedValueDangers } from '../warnings/stored-values.ts';
 import type { PlannedObjects } from '../resolving.ts';
 import { lostAddressWarnings } from '../compose/fixed-addresses.ts';
@@ -40,8 +39,6 @@ export type PlanOptions = {
   readonly keep?: ReadonlySet<string>;
   /** The desired stack is an earlier release, so its older images are intended. */
   readonly isRollback?: boolean;
-  /** The restore that the rollback follows, on the way back from a migration. */
-  readonly restore?: Restore | undefined;
   /** Nobody is asked about the plan's dangers, so it does without the stored variables, which may be unreadable. */
   readonly isAutomatic?: boolean;
   /** The changes include the values of commands, health checks, labels and driver options. */
@@ -173,12 +170,7 @@ export async function planDeploy(
     isEmpty ? [] : checkChange(cluster, change),
     options?.isAutomatic === true
       ? []
-      : storedValueDangers(
-          cluster,
-          drafted.draft,
-          payloadFinder(drafted.draft, drafted.objects),
-          options?.restore,
-        ),
+      : storedValueDangers(cluster, drafted.draft, payloadFinder(drafted.draft, drafted.objects)),
   ]);
   const restored = options?.isRollback === true ? change.specs : [];
   const reruns = await readReruns(cluster.control, current.services, restored);

@@ -14,11 +14,14 @@ export function stepsText(
   stack: string,
   { stop, release, isKept }: WayBack,
   restore: readonly string[],
+  rollbackFlags: readonly string[] = [],
 ): string {
   const commands = [
     ...(stop.length > 0 ? [skeinCommand('service', 'stop', ...stop)] : []),
     skeinCommand('backup', 'restore', ...restore),
-    ...(isKept ? [skeinCommand('stack', 'rollback', stack, String(release))] : []),
+    ...(isKept
+      ? [skeinCommand('stack', 'rollback', stack, String(release), ...rollbackFlags)]
+      : []),
   ].join(' && ');
   return isKept
     ? `run: ${commands}`
@@ -39,13 +42,13 @@ const referralText = (stack: string, ...release: readonly number[]): string =>
 const referral: Advice = (stack, { release, isKept }) =>
   isKept ? referralText(stack, release) : referralText(stack);
 
-const steps: Advice = (stack, way) => {
+function steps(stack: string, way: WayBack, rollbackFlags: readonly string[] = []): string {
   const { jobReleases, pointId, release } = way;
   return (
     `To give up all later writes and return to ${jobReleases.length > 1 ? pointId : 'it'} with ${release === 0 ? 'its release' : `release ${release}`}, ` +
-    stepsText(stack, way, [...way.restore, '--id', pointId])
+    stepsText(stack, way, [...way.restore, '--id', pointId], rollbackFlags)
   );
-};
+}
 
 /** Undefined if no job has changed the data since the release. */
 export function wayBackText(stack: string, way: WayBack, advice = referral): string | undefined {
@@ -76,6 +79,11 @@ export function wayBackText(stack: string, way: WayBack, advice = referral): str
   );
 }
 
+export function wayBackWarnings(stack: string, way: WayBack, advice = referral): string[] {
+  const text = wayBackText(stack, way, advice);
+  return text === undefined ? [] : [text];
+}
+
 type Asked = {
   readonly stack: string;
   readonly number: number;
@@ -83,21 +91,23 @@ type Asked = {
   readonly waitMs: number;
 };
 
+type Answer = {
+  readonly warnings: readonly string[];
+  /** Undefined without a restore point. */
+  readonly way?: WayBack | undefined;
+};
+
 /** A failure to ask is only a warning. A Docker Engine as leader gives no advice. */
-async function readWayBack(
-  { releases }: Cluster,
-  asked: Asked,
-  advice: Advice,
-): Promise<{ readonly warnings: readonly string[]; readonly hasPoint: boolean }> {
+async function readWayBack({ releases }: Cluster, asked: Asked, advice: Advice): Promise<Answer> {
   try {
     const call = releases.GetWayBack(asked, { timeoutMs: asked.waitMs + CALL_MS });
     const way = await unless(Code.UNIMPLEMENTED, call);
-    const text = way && wayBackText(asked.stack, way, advice);
-    return { warnings: text === undefined ? [] : [text], hasPoint: Boolean(way?.pointId) };
+    const warnings = way ? wayBackWarnings(asked.stack, way, advice) : [];
+    return { warnings, way: way?.pointId ? way : undefined };
   } catch (error) {
     if (!(error instanceof RpcError)) throw error;
     const text = `cannot find the last restore point: ${error.message}; see "skein backup ls"`;
-    return { warnings: [text], hasPoint: false };
+    return { warnings: [text] };
   }
 }
 
@@ -120,22 +130,19 @@ export const afterUndoneRelease = (
 ): Promise<readonly string[]> => afterFailedRelease(cluster, release, steps);
 
 /** Refers to the dry run of the same rollback, although the point may belong to an older release. */
-export const beforeRollback = (
-  cluster: Cluster,
-  { stack, number }: Release,
-): ReturnType<typeof readWayBack> =>
+export const beforeRollback = (cluster: Cluster, { stack, number }: Release): Promise<Answer> =>
   readWayBack(cluster, { stack, number, waitMs: TARGET_WAIT_MS.beforeRollback }, () =>
     referralText(stack, number),
   );
 
-export async function forDryRun(
+export function forDryRun(
   cluster: Cluster,
   { stack, number }: Release,
-): Promise<readonly string[]> {
+  rollbackFlags: readonly string[] = [],
+): Promise<Answer> {
   const advice: Advice = (_, way) =>
     way.release === number || way.release === 0
-      ? steps(stack, way)
-      : `Its data belongs to release ${way.release}, not to release ${number}. ${steps(stack, way)}`;
-  const asked = { stack, number, waitMs: TARGET_WAIT_MS.unhurried };
-  return (await readWayBack(cluster, asked, advice)).warnings;
+      ? steps(stack, way, rollbackFlags)
+      : `Its data belongs to release ${way.release}, not to release ${number}. ${steps(stack, way, rollbackFlags)}`;
+  return readWayBack(cluster, { stack, number, waitMs: TARGET_WAIT_MS.unhurried }, advice);
 }

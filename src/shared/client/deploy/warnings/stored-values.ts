@@ -5,10 +5,8 @@
  * Both compare the specs with the stored values, so they need no record of how a stack was deployed, and a change that
  * keeps those values passes. A caller that may not read the values learns nothing. No text contains a value.
  */
-import { isDatabase } from '../../../model/services/databases.ts';
 import { specReferences } from '../../../model/services/spec-references.ts';
 import { LITERAL_BRACES } from '../../../model/tasks/templates.ts';
-import { millisOf } from '../../../model/time.ts';
 import { withContainer } from '../../../spec/edit.ts';
 import type { ServiceSpec } from '../../../wire/gen/specs.ts';
 import type { Variable } from '../../../wire/gen/variables.ts';
@@ -17,10 +15,8 @@ import { ifOffered } from '../../consequences/check.ts';
 import { environmentOf, listText, type PayloadFinder } from '../../consequences/emptied.ts';
 import { type Finding, warning } from '../../consequences/facts.ts';
 import { leavesOf } from '../../consequences/setting-values.ts';
-import { reportsIn } from '../../reported-data.ts';
 import { recordOf } from '../../variables-label.ts';
 import { type Draft, nameOf } from '../draft.ts';
-import type { Restore } from '../../consequences/restored.ts';
 
 const unescaped = (text: string): string => text.replaceAll(LITERAL_BRACES, '{{');
 
@@ -47,7 +43,7 @@ function replacedIn(
   stored: readonly Variable[],
   payloadOf: PayloadFinder,
   isRollback: boolean,
-): readonly Variable[] {
+): readonly string[] {
   const record = recordOf([after]);
   const [oldEnv, newEnv] = [before && environmentOf(before), environmentOf(after)];
   const [old, now] = [
@@ -72,22 +68,13 @@ function replacedIn(
     }
     return isUsed && !now.has(value) && (old.has(value) || mayContainAny);
   };
-  return stored.filter(isReplaced);
-}
-
-function earlierValue(name: string, names: string, fitsData: boolean): Finding {
-  const lead = `service ${name} gets back an earlier value of the stored ${names}`;
-  const text = fitsData
-    ? `${lead}. The next deploy uses the stored value again, so if the restored data needs the earlier one, store that with "skein env set"`
-    : `${lead}, which may no longer work. If you want only the earlier code, revert the later commits and deploy that instead`;
-  return { ...warning('earlier-value', name, '', text), dangerous: !fitsData };
+  return stored.filter(isReplaced).map(({ name }) => name);
 }
 
 export async function storedValueDangers(
   cluster: Cluster,
   draft: Draft,
   payloadOf: PayloadFinder,
-  restore: Restore | undefined,
 ): Promise<readonly Finding[]> {
   const { desired, current, change } = draft;
   if (desired.usesStoredVariables === true || change.specs.length === 0) return [];
@@ -95,21 +82,15 @@ export async function storedValueDangers(
   const { variables = [] } = (await ifOffered(cluster.variables.GetVariables({ stack }))) ?? {};
   if (variables.length === 0) return [];
   const isRollback = change.deploy?.rollback === true;
-  const reports = reportsIn(current.serviceData);
   const deployed = new Map(draft.owned(current.services).map((each) => [nameOf(each), each.spec]));
   return change.specs.flatMap((after) => {
     const { name } = after.annotations;
     const specs = { after, before: deployed.get(name), stack: [...deployed.values()] };
-    const replaced = replacedIn(specs, variables, payloadOf, isRollback);
-    if (replaced.length === 0) return [];
-    const names = listText(replaced.map((variable) => variable.name));
+    const names = listText(replacedIn(specs, variables, payloadOf, isRollback));
+    if (names === '') return [];
     if (isRollback) {
-      // A database has its password in its data, so a backup from after the change may need the stored one.
-      const fitsData =
-        restore !== undefined &&
-        (!isDatabase(after, reports) ||
-          replaced.every(({ changedAt }) => restore.hasUndone(millisOf(changedAt))));
-      return earlierValue(name, names, fitsData);
+      const text = `service ${name} gets back an earlier value of the stored ${names}, which may no longer work, and the next deploy uses the stored value again. If you want only the earlier code, revert the later commits and deploy that instead`;
+      return warning('earlier-value', name, '', text);
     }
     const text = `service ${name} does not get the stored value of ${names}, because the files lack "x-skein: { variables: cluster }". Add that, or delete the stored variables with "skein env rm"`;
     return warning('variables-unused', name, '', text);
