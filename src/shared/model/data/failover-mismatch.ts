@@ -55,7 +55,8 @@ export function mismatchSentences(
 }
 
 /**
- * Empty unless the volume has a backup that is provably newer than the copy of a failover.
+ * Names a backup that began after the copy of a failover had ended. The end is unknown if the copy's host has returned
+ * to a snapshot, and then a backup that began after the copy's start may be newer.
  * @param others the failover's other volumes whose backups belong to the same restore point
  */
 export function newerBackupSentences(
@@ -63,10 +64,15 @@ export function newerBackupSentences(
   { backupAt, position }: Pick<AutomaticFailover, 'backupAt' | 'position'>,
   others: readonly string[] = [],
 ): readonly string[] {
-  if (orderOf(DataPosition.create({ earliest: backupAt }), position) !== 'newer') return [];
+  const isNewer = orderOf(DataPosition.create({ earliest: backupAt }), position) === 'newer';
+  const mayBeNewer =
+    position?.earliest !== undefined &&
+    position.latest === undefined &&
+    millisOf(backupAt) > millisOf(position.earliest);
+  if (!isNewer && !mayBeNewer) return [];
   const names = [name, ...others];
   return [
-    `The backup of ${names.join(', ')} from ${secondText(millisOf(backupAt))} is newer than the copy: ` +
+    `The backup of ${names.join(', ')} from ${secondText(millisOf(backupAt))} ${isNewer ? 'is' : 'may be'} newer than the copy: ` +
       `find its ID with "skein backup ls ${name}", and use it with "skein backup restore ${names.join(' ')} --id ID"`,
   ];
 }
