@@ -22,16 +22,17 @@ test('the newer backups of one restore point are restored with one command', () 
   assert.deepEqual(restoresOf({ db: '', media: '' }), ['db', 'media']);
 });
 
+const statementOf = (backupMs: number | undefined, latestMs?: number): string | undefined => {
+  const [backupAt, latest] = [backupMs, latestMs].map((ms) => (ms ? timestampOf(ms) : undefined));
+  const volume = NamedVolume.create({ name: 'db', backupAt });
+  const positions = { db: { earliest: timestampOf(1000), latest } };
+  const plan = FailOverVolumeResponse.create({ names: ['db'], positions });
+  return /(is|may be) newer than the copy/.exec(
+    failoverQuestion(volume, [volume], plan, 4000),
+  )?.[1];
+};
+
 test('[VMOV59] a later backup may be newer than a copy whose end is unknown', () => {
-  const statementOf = (backupMs: number | undefined, latestMs?: number): string | undefined => {
-    const [backupAt, latest] = [backupMs, latestMs].map((ms) => (ms ? timestampOf(ms) : undefined));
-    const volume = NamedVolume.create({ name: 'db', backupAt });
-    const positions = { db: { earliest: timestampOf(1000), latest } };
-    const plan = FailOverVolumeResponse.create({ names: ['db'], positions });
-    return /(is|may be) newer than the copy/.exec(
-      failoverQuestion(volume, [volume], plan, 4000),
-    )?.[1];
-  };
   assert.equal(statementOf(3000), 'may be');
   assert.equal(statementOf(3000, 2000), 'is');
   assert.equal(statementOf(1500, 2000), undefined);
