@@ -302,6 +302,11 @@ export class Repository {
       throw new ResticError('other', printable(`restic: ${refusal}; allow deleting in the target`));
   }
 
+  /** A killed run leaves its lock. This removes those of dead processes of this host, and any after 30 minutes. */
+  async unlock(): Promise<void> {
+    await this.#run({ args: ['unlock'], limit: SHORT });
+  }
+
   async prune(): Promise<void> {
     await this.#unlocking(() => this.#run({ args: ['prune', '--quiet'], limit: LONG }));
   }
@@ -374,14 +379,13 @@ export class Repository {
     return { ...(await this.#execute(command, { args: [], cwd, limit, onOutput })), lines };
   }
 
-  /** A killed run leaves its lock. `unlock` removes those of dead processes of this host, and any after 30 minutes. */
   async #unlocking<T>(run: () => Promise<T>): Promise<T> {
     try {
       return await run();
     } catch (error) {
       if (!hasFailure(error, 'locked')) throw error;
     }
-    await this.#run({ args: ['unlock'], limit: SHORT });
+    await this.unlock();
     return run();
   }
 
