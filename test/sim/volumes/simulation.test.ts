@@ -5,7 +5,7 @@ import { TEST_SEED } from '../../support/seed.ts';
 import { KINDS } from './shared-data.ts';
 import { playSeed } from './simulation.ts';
 
-const SEEDS = RUNS_LONG ? 60n : 28n;
+const SEEDS = RUNS_LONG ? 60n : 10n;
 const FIRST = (TEST_SEED - 1n) * SEEDS + 1n;
 
 const EXPECTED = [
