@@ -75,27 +75,50 @@ const MESSAGE_LENGTH_MAX = 400;
 export const printable = (text: string): string =>
   text.replaceAll(/\p{Cc}+/gu, ' ').slice(0, MESSAGE_LENGTH_MAX);
 
-/** Servers word a full disk, a quota and a revoked key in many ways, so it names both fixes. The result is printable. */
-export function withTargetRemedy(cause: string): string {
-  const remedy =
-    '. If the target is full, enlarge it. If its key or address has changed, repeat "skein backup target create"';
-  return (
-    printable(cause)
-      .slice(0, MESSAGE_LENGTH_MAX - remedy.length)
-      .replace(/\.$/, '') + remedy
-  );
-}
+/** The result is printable. */
+const withRemedy = (cause: string, remedy: string): string =>
+  printable(cause)
+    .slice(0, MESSAGE_LENGTH_MAX - remedy.length)
+    .replace(/\.$/, '') + remedy;
 
-/** Whether `restic snapshots` has left one out. A retention that runs meanwhile may delete some, which is no error. */
-export const isUnreadSnapshot = (text: string): boolean =>
-  /(?:could not|failed to) load snapshot/.test(text) && !/no such file|does not exist/.test(text);
+/** Servers word a full disk, a quota and a revoked key in many ways, so it names both fixes. */
+export const withTargetRemedy = (cause: string): string =>
+  withRemedy(
+    cause,
+    '. If the target is full, enlarge it. If its key or address has changed, repeat "skein backup target create"',
+  );
+
+const UNREAD_SNAPSHOT = /(?:could not load|failed to load|Error loading) snapshots?\b ?([\da-f]*)/;
+
+/** Restic could not read a snapshot's file. */
+export class UnreadSnapshotError extends ResticError {
+  /** The start of the snapshot's ID; empty if restic names none. */
+  readonly id: string;
+  /** A retention that runs meanwhile may have deleted it. */
+  readonly isDeleted: boolean;
+
+  private constructor(id: string, cause: string) {
+    const remedy = id && `. If it is damaged, move snapshots/${id}* out of its repository`;
+    super(
+      'other',
+      withRemedy(`a backup, which may be the newest, is unreadable: ${cause}`, remedy),
+    );
+    this.id = id;
+    this.isDeleted = /no such file|does not exist/.test(cause);
+  }
+
+  /** Undefined if the message is about something else. */
+  static in(message: string): UnreadSnapshotError | undefined {
+    const match = UNREAD_SNAPSHOT.exec(message);
+    if (match === null) return undefined;
+    return new UnreadSnapshotError(match[1] ?? '', message.slice(match.index));
+  }
+}
 
 const ABSENT =
   /repository does not exist|unable to open config file.*(?:no such file or directory|(?:key|bucket) does not exist)/i;
 
 const UNWRITTEN = /unable to (?:save snapshot|create lock)/;
-
-const DAMAGED = /Error loading snapshot ([\da-f]+): .*invalid data returned/;
 
 /** The error for a run that has failed with these messages. */
 export function errorOf(exit: number | string, messages: readonly string[]): ResticError {
@@ -106,11 +129,8 @@ export function errorOf(exit: number | string, messages: readonly string[]): Res
   if (find(ABSENT)) return new ResticError('no-repository', 'the repository does not exist');
   const lock = find(/repository is already locked/)?.replace(/^.*?(?=repository is)/, '');
   if (lock !== undefined) return new ResticError('locked', printable(`the ${lock}`));
-  const damaged = messages.map((each) => DAMAGED.exec(each)?.[1]).find((id) => id !== undefined);
-  if (damaged !== undefined) {
-    const text = `backup ${damaged} is damaged, which stops new backups; move its file snapshots/${damaged}* out of the target`;
-    return new ResticError('other', printable(text));
-  }
+  const unread = UnreadSnapshotError.in(find(UNREAD_SNAPSHOT) ?? '');
+  if (unread !== undefined) return unread;
   const fatal = find(/^Fatal: /);
   // These two only count the errors before them.
   const isSummary = /There were \d+ errors|repository contains errors/.test(fatal ?? '');

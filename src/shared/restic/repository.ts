@@ -16,7 +16,7 @@ import type { VolumeRetention } from '../wire/gen/volume_records.ts';
 import {
   errorOf,
   hasFailure,
-  isUnreadSnapshot,
+  type JsonObject,
   jsonOf,
   type Message,
   messagesOf,
@@ -24,6 +24,7 @@ import {
   printable,
   ResticError,
   textIn,
+  UnreadSnapshotError,
   withTargetRemedy,
 } from './output.ts';
 import { UnreadFiles } from './unread-files.ts';
@@ -151,22 +152,18 @@ export class Repository {
   }
 
   /**
-   * The oldest first. Restic skips a snapshot that it cannot read, and exits with 0 (BAK23).
-   * @param onUnread receives the error about that, which is otherwise thrown
+   * The snapshots that can be read, the oldest first (BAK23).
+   * @param onUnread receives the error about another one, which is otherwise thrown
    */
   async snapshots(onUnread?: (error: ResticError) => void): Promise<Snapshot[]> {
-    let unread = '';
-    const list = await this.#json(['snapshots', '--json', '--no-lock'], SHORT, ({ text }) => {
-      if (isUnreadSnapshot(text)) unread ||= text.replace(/^Ignoring "\w*": /, '');
-    });
-    if (unread !== '') {
-      const text = `a backup, which may be the newest, is unreadable: ${unread}`;
-      const error = new ResticError('other', printable(text));
-      if (onUnread === undefined) throw error;
-      onUnread(error);
+    const errors: UnreadSnapshotError[] = [];
+    const list = await this.#readableSnapshots(errors);
+    const unread = errors.find(({ isDeleted }) => !isDeleted);
+    if (unread !== undefined) {
+      if (onUnread === undefined) throw unread;
+      onUnread(unread);
     }
-    const all = (Array.isArray(list) ? list : [])
-      .filter(isRecord)
+    const all = list
       .map((each) => ({
         id: shortBackupId(textIn(each, 'id')),
         timeMs: Date.parse(textIn(each, 'time')),
@@ -178,6 +175,37 @@ export class Repository {
     return all
       .filter((each) => !each.tags.includes(MARKER_TAG))
       .map((each) => ({ ...each, isIncomplete: tags.has(`${MARKER_TAG}=${each.id}`) }));
+  }
+
+  /** Before 0.20, restic skips a snapshot that it cannot read. Later versions fail, and are asked again for the others. */
+  async #readableSnapshots(errors: UnreadSnapshotError[]): Promise<readonly JsonObject[]> {
+    const onMessage = ({ text }: Message): void => {
+      const error = UnreadSnapshotError.in(text);
+      if (error !== undefined) errors.push(error);
+    };
+    let ids: readonly string[] | undefined;
+    while (ids?.length !== 0) {
+      try {
+        const args = ['snapshots', '--json', '--no-lock', ...(ids ?? [])];
+        const list = await this.#json(args, SHORT, onMessage);
+        return Array.isArray(list) ? list.filter(isRecord) : [];
+      } catch (error) {
+        if (!(error instanceof UnreadSnapshotError) || error.id === '') throw error;
+        const others = (ids ?? (await this.#snapshotIds())).filter(
+          (id) => !id.startsWith(error.id),
+        );
+        if (others.length === ids?.length) throw error;
+        ids = others;
+      }
+    }
+    return [];
+  }
+
+  async #snapshotIds(): Promise<readonly string[]> {
+    const lines: string[] = [];
+    const onOutput = (line: string): void => void lines.push(line);
+    await this.#run({ args: ['list', 'snapshots', '--no-lock'], limit: SHORT, onOutput });
+    return lines.filter((line) => /^[\da-f]{64}$/.test(line));
   }
 
   async #size(id: string, mode = 'restore-size'): Promise<number> {
@@ -224,7 +252,6 @@ export class Repository {
       if (done !== before) progressed();
     };
     const args = [
-      'backup',
       '--json',
       `--host=${host}`,
       ...[...tags, ...(await this.#diskTags(options))].map((tag) => `--tag=${tag}`),
@@ -232,11 +259,24 @@ export class Repository {
       ...(options.pathsFile === undefined ? [] : [`--files-from-raw=${options.pathsFile}`]),
       ...paths,
     ];
-    const { unread, errors } = await this.#unlocking(async () => {
-      const files = new UnreadFiles(Date.now());
-      const onMessage = (message: Message): void => files.add(message);
-      const call = { args, cwd, limit: STALLED, onOutput, onMessage };
-      return { unread: files, errors: await this.#run(call, EXIT_INCOMPLETE) };
+    const attempt = (...flags: readonly string[]) =>
+      this.#unlocking(async () => {
+        const files = new UnreadFiles(Date.now());
+        const onMessage = (message: Message): void => files.add(message);
+        const call = {
+          args: ['backup', ...flags, ...args],
+          cwd,
+          limit: STALLED,
+          onOutput,
+          onMessage,
+        };
+        return { unread: files, errors: await this.#run(call, EXIT_INCOMPLETE) };
+      });
+    const { unread, errors } = await attempt().catch(async (error: unknown) => {
+      // Restic's own search for the previous snapshot ends at one that it cannot read (BAK23).
+      if (!(error instanceof UnreadSnapshotError)) throw error;
+      const parent = (await this.snapshots(() => undefined)).findLast((each) => each.host === host);
+      return await attempt(parent === undefined ? '--force' : `--parent=${parent.id}`);
     });
     if (summary.id === '') throw new ResticError('other', 'restic reported no snapshot');
     if (errors === undefined) return summary;
@@ -259,7 +299,10 @@ export class Repository {
   async #withdraw(id: string): Promise<void> {
     // Older versions take it for the backup of an empty volume, which they do not restore by default.
     const flags = [`--host=${EMPTY_VOLUME_HOST}`, `--tag=${MARKER_TAG},${MARKER_TAG}=${id}`];
-    const marking = this.#json(['backup', '--json', '--quiet', ...flags, '/dev/null'], SHORT);
+    const marking = this.#json(
+      ['backup', '--json', '--quiet', '--force', ...flags, '/dev/null'],
+      SHORT,
+    );
     // A full target refuses the marker, but allows the removal.
     const [marker] = await Promise.allSettled([marking]);
     await this.remove(id);

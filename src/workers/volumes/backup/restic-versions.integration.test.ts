@@ -90,13 +90,34 @@ test('an incomplete snapshot that cannot be removed is named', async (t) => {
   await assert.rejects(backUp(false), /backup 12345678 is incomplete .*refused.*_data\/kept/);
 });
 
-test('[BAK23] a backup that a damaged snapshot stops names the file to move', async (t) => {
-  const { standIn, backUp, sh } = site(t);
-  standIn(`echo 'Error loading snapshot 12ab: load <snapshot/12ab>:' $(cat cause) >&2; exit 1`);
-  sh('echo invalid data returned >cause');
-  await assert.rejects(backUp(false), /move its file snapshots\/12ab\* out/);
-  sh('echo connection refused >cause');
-  await assert.rejects(backUp(false), /connection refused$/);
+/** As restic 0.20 ends at a snapshot that it cannot read. */
+const failsAt = (id: string, cause: string): string =>
+  `echo '{"message_type":"exit_error","code":1,"message":"failed to load snapshot ${id}: ${cause}"}' >&2; exit 1`;
+
+test('[BAK23] a listing that fails at each unreadable snapshot is repeated for the others', async (t) => {
+  const { standIn, repository, sh } = site(t);
+  const [sound, damaged, deleted] = ['a', 'b', 'c'].map((digit) => digit.repeat(64));
+  standIn(
+    `case "$*" in
+      *"list snapshots"*) cat ids;;
+      *--no-lock | *${deleted}*) ${failsAt('cccccccc', 'no such file or directory')};;
+      *${damaged}*) ${failsAt('bbbbbbbb', 'invalid data returned')};;
+      *) echo '[{"id":"${sound}"}]';;
+    esac`,
+    'snapshots',
+  );
+  const listed = async (...ids: (string | undefined)[]) => {
+    sh(`printf '%s\\n' ${ids.join(' ')} >ids`);
+    const errors: string[] = [];
+    const snapshots = await repository.snapshots(({ message }) => void errors.push(message));
+    return [...snapshots.map(({ id }) => id), ...errors].join();
+  };
+  assert.equal(await listed(sound, deleted), 'aaaaaaaa');
+  assert.match(
+    await listed(sound, damaged, deleted),
+    /^aaaaaaaa,.* move snapshots\/bbbbbbbb\* out/,
+  );
+  assert.match(await listed(damaged), /^a backup, which may be the newest, is unreadable/);
 });
 
 test('[BAK23] a skipped snapshot is an error, unless it was deleted meanwhile', async (t) => {
@@ -163,6 +184,25 @@ chmod +x restic`);
         (await repository.snapshots()).map(({ host, isIncomplete }) => [host, isIncomplete]),
         [['h', true]],
       );
+    },
+  );
+
+  test(
+    `[BAK23] a damaged snapshot stops no new backup, with the restic of ${name}`,
+    { skip },
+    async (t) => {
+      prependPath(t, directory);
+      const { repository, backUp, sh } = site(t);
+      await repository.init();
+      sh(`echo 1 >_data/a; printf %200s x >r/snapshots/${'d'.repeat(64)}`);
+      const made = [(await backUp(false)).id, (await backUp(false)).id];
+      const errors: Error[] = [];
+      const listed = await repository.snapshots((error) => void errors.push(error));
+      assert.deepEqual(
+        listed.map(({ id }) => id),
+        made,
+      );
+      assert.match(errors.join(), /move snapshots\/d+\* out/);
     },
   );
 

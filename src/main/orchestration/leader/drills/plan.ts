@@ -7,6 +7,7 @@ import { claimantOfSlot } from '../../../../shared/model/data/data.ts';
 import { isAvailable } from '../../../../shared/model/nodes/node-status.ts';
 import { reportedVersion, restoresHoles } from '../../../../shared/model/nodes/programs.ts';
 import { restorePoints } from '../../../../shared/model/backups/restore-points.ts';
+import type { Repository, Snapshot } from '../../../../shared/restic/repository.ts';
 import type { VolumeBackup } from '../../../../shared/wire/gen/backups.ts';
 import { failedPrecondition, found } from '../../../../shared/rpc/refusals.ts';
 import type { Node, Service } from '../../../../shared/wire/gen/objects.ts';
@@ -19,6 +20,7 @@ import type {
 import type { View } from '../../../cluster/store/view.ts';
 import { readHistory } from '../../../workloads/volumes/backups/history.ts';
 import { hookServiceOf } from '../../../workloads/volumes/backup-hooks.ts';
+import { backupStateOf } from '../../../workloads/volumes/backup-state.ts';
 import { areBackedUpTogether } from '../../../workloads/volumes/backups/core/groups.ts';
 import { existingTarget } from '../../../workloads/volumes/backups/stored.ts';
 import { bindingsOf } from '../../../workloads/volumes/bindings.ts';
@@ -93,6 +95,17 @@ export function taskOf(view: View, subject: Subject): DrilledTask {
 const isEmpty = (backup: VolumeBackup): boolean => backup.isEmpty;
 const pauseOf = ({ pauseId }: VolumeBackup): string | undefined => pauseId || undefined;
 
+/** An unreadable backup fails a drill only if it may be the newest (BAK23). */
+async function snapshotsUpTo(
+  repository: Pick<Repository, 'snapshots'>,
+  lastId: string | undefined,
+): Promise<Snapshot[]> {
+  const errors: Error[] = [];
+  const snapshots = await repository.snapshots((error) => void errors.push(error));
+  if (errors[0] !== undefined && snapshots.every(({ id }) => id !== lastId)) throw errors[0];
+  return snapshots;
+}
+
 /** The histories of the members, and then of their points' other volumes. `all` has only the backups of complete points. */
 async function completeHistories(term: DrillTerm, members: readonly Member[], signal: AbortSignal) {
   const histories = [];
@@ -102,7 +115,13 @@ async function completeHistories(term: DrillTerm, members: readonly Member[], si
     const record = term.store.view((view) => volumeRecords.get(view, recordId)?.value);
     const target = record && term.store.view((view) => settingsOf(view, record)?.backup?.to);
     if (record === undefined || target === undefined) continue;
-    const history = await readHistory(term, { recordId, name: record.name, target }, signal);
+    const lastId = term.store.view((view) => backupStateOf(view, recordId)?.lastId);
+    const history = await readHistory(
+      term,
+      { recordId, name: record.name, target },
+      signal,
+      (each) => snapshotsUpTo(each, lastId),
+    );
     histories.push(history);
     for (const part of history.backups.flatMap(({ point }) => point?.parts ?? []))
       ids.add(part.recordId);

@@ -173,7 +173,7 @@ export class ClusterState {
 
   async #hasState(target: Target, signal: AbortSignal): Promise<boolean> {
     const repository = await openRepository(clusterAccess(target), signal);
-    const snapshots = await repository.snapshots();
+    const snapshots = await repository.snapshots(() => undefined);
     this.#known.set(target.target.id, snapshots);
     return snapshots.some(({ host }) => host === this.#term.clusterId);
   }
