@@ -780,7 +780,7 @@ async function withWatchedVolume(options: Options = COMPOSE) {
   return { ...opened, write, mounted, left };
 }
 
-test('[ANON20] [SVC70] a routed service is updated without a gap until its anonymous volume has data', async () => {
+test('[ANON20] [SVC70] a routed service with an anonymous volume stops first, also before it has written to it', async () => {
   const labels = {
     ...COMPOSE.labels,
     'com.skein.route.0': 'shop.test',
@@ -792,15 +792,14 @@ test('[ANON20] [SVC70] a routed service is updated without a gap until its anony
     cluster.onStart = (engine, container) =>
       void overlaps.push(engine.running.some((each) => each !== container));
     await deploy('db', { mounts, labels, forceUpdate: 1 });
-    await deploy('db', { mounts, labels, image: 'second' });
     await write();
-    await deploy('db', { mounts, labels, image: 'third' });
-    assert.deepEqual(overlaps, [true, true, false]);
+    await deploy('db', { mounts, labels, image: 'second' });
+    assert.deepEqual(overlaps, [false, false]);
     assert.deepEqual(mounted(), [VOLUME]);
   }
 });
 
-test('[SVC95] a drain leaves no gap in a routed service, unless its anonymous volume has data', async () => {
+test('[SVC95] a drain stops a routed service with an anonymous volume first, whether or not that has data', async () => {
   const labels = {
     ...COMPOSE.labels,
     'com.skein.route.0': 'shop.test',
@@ -815,8 +814,8 @@ test('[SVC95] a drain leaves no gap in a routed service, unless its anonymous vo
       await pass(0.5);
       counts.add(where().length);
     }
-    if (hasData) assert.ok(!counts.has(2));
-    else assert.deepEqual([counts, where().includes(home)], [new Set([1, 2]), false]);
+    assert.ok(!counts.has(2));
+    if (!hasData) assert.deepEqual([where().length, where().includes(home)], [1, false]);
   }
 });
 

@@ -32,6 +32,7 @@ export type OrderFacts = {
 
 export type StopCause =
   | { readonly kind: 'data'; readonly use: DataUse }
+  | { readonly kind: 'presumed-data'; readonly use: DataUse }
   | { readonly kind: 'host'; readonly resource: string }
   | { readonly kind: 'older-spec' | 'not-built' | 'no-port' | 'no-start-timeout' | 'chosen' };
 
@@ -44,13 +45,19 @@ export function exclusiveDataOf(spec: ServiceSpec, facts: OrderFacts): DataUse |
   );
 }
 
-/** An anonymous volume that counts as data before anything is written there: Redis, for example, saves when it stops. */
+/** Whether the file has several tasks answer one route, each with its own anonymous volumes. */
+const hasRoutedReplicas = ({ mode, annotations }: ServiceSpec): boolean =>
+  mode?.case === 'replicated' &&
+  mode.value.replicas > 1n &&
+  routedPorts(annotations.labels).length > 0;
+
+/** An anonymous volume that counts as data before anything is written there, because a program may save only when it stops. */
 function presumedDataOf(spec: ServiceSpec, { reported }: OrderFacts): DataUse | undefined {
   const anonymous = specDataUses(spec, reported ?? UNREPORTED).filter(
     ({ kind, writes }) => kind === 'anonymous' && writes,
   );
   if (!hasComposeDefaults(spec.annotations)) return anonymous.find(({ mount }) => mount);
-  if (routedPorts(spec.annotations.labels).length > 0) return undefined;
+  if (hasRoutedReplicas(spec)) return undefined;
   return anonymous.find(({ target }) => !followsImage(spec, target));
 }
 
@@ -77,8 +84,10 @@ export function defaultStopCauseOf(
   spec: ServiceSpec,
   facts: OrderFacts = {},
 ): StopCause | undefined {
-  const use = exclusiveDataOf(spec, facts) ?? presumedDataOf(spec, facts);
+  const use = exclusiveDataOf(spec, facts);
   if (use !== undefined) return { kind: 'data', use };
+  const presumed = presumedDataOf(spec, facts);
+  if (presumed !== undefined) return { kind: 'presumed-data', use: presumed };
   const resource = exclusiveResourceOf(spec, facts);
   if (resource !== undefined) return { kind: 'host', resource };
   const { labels } = spec.annotations;

@@ -49,6 +49,7 @@ function factsOf({ current, desired }: Draft, { annotations, task }: ServiceSpec
 function causeText(cause: StopCause): string {
   if (cause.kind === 'data')
     return `it writes to ${cause.use.kind === 'volume' ? 'volume ' : ''}${cause.use.name}`;
+  if (cause.kind === 'presumed-data') return `it may write to its volume at ${cause.use.name}`;
   if (cause.kind === 'host') return `it uses ${cause.resource}`;
   return {
     'not-built': 'it has no route, and the project does not build it',
@@ -62,6 +63,8 @@ function causeText(cause: StopCause): string {
 /** Names the setting with which the only task of a service would have no gap. */
 function remedyOf(spec: ServiceSpec, cause: StopCause, facts: OrderFacts): string | undefined {
   if (cause.kind === 'not-built') return 'update_config.order: start-first avoids that';
+  if (cause.kind === 'presumed-data')
+    return 'update_config.order: start-first avoids that, if it saves nothing there';
   const pair: ServiceSpec = { ...spec, mode: { case: 'replicated', value: { replicas: 2n } } };
   const isShared = cause.kind === 'data' && defaultStopCauseOf(pair, facts) === undefined;
   return isShared
