@@ -12,6 +12,9 @@ import { updatePolicy, volumeRecords } from '../../../src/main/workloads/volumes
 import { FACTS } from '../../../src/shared/model/nodes/facts.ts';
 import { CreateRunRequest } from '../../../src/shared/wire/gen/runs.ts';
 import { NodeSpecAvailability } from '../../../src/shared/wire/gen/specs.ts';
+import { PlannedChange } from '../../../src/shared/wire/gen/consequences.ts';
+import type { Init } from '../../../src/shared/wire/runtime.ts';
+import { ambiguousVolumes } from '../../../src/main/workloads/volumes/ambiguous.ts';
 import { MountType } from '../../../src/shared/wire/gen/types.ts';
 import { VolumeMode } from '../../../src/shared/wire/gen/volume_records.ts';
 import { ReportVolumesRequest } from '../../../src/shared/wire/gen/volumes.ts';
@@ -189,6 +192,51 @@ test('[VOL14] tasks stay on the nodes that have a plain volume, and readers use 
   await lab.setNode('n2', { availability: DRAIN });
   await lab.pass(30);
   assert.deepEqual([lab.where(), await lab.start('writer')], [['n3', 'n3'], ['n3']]);
+});
+
+const COMPOSE = { serviceLabels: { 'com.skein.defaults': 'compose' } };
+
+test('[VOL19] a plan asks which of several volumes with files is right', async () => {
+  const lab = await Lab.with({ n1: 'n1#1', n2: FILES, n3: FILES });
+  const question = (options: Options, change: Init<PlannedChange> = {}): string =>
+    lab.stage.store.view((view) => {
+      const planned = PlannedChange.create({ specs: [specOf('db', options)], ...change });
+      const found = [...ambiguousVolumes(view, lab.nodes, planned)];
+      return found.flatMap(({ dangerous, text }) => (dangerous ? text : [])).join();
+    });
+  assert.match(question(COMPOSE), /^volume data has content on nodes n2, n3, and service db /);
+  for (const options of [READER, { replicas: 0 }, { constraints: ['node.id!=n3'] }])
+    assert.equal(question({ ...COMPOSE, ...options }), '');
+  assert.equal(question({ ...COMPOSE, replicas: 'global' }), '');
+  assert.equal(question({}), '', "Swarm's defaults");
+  assert.equal(question(COMPOSE, { stack: 'other' }), '');
+  for (const mode of [VolumeMode.PER_NODE, VolumeMode.LOOSE])
+    assert.equal(question(COMPOSE, { deploy: { modes: [{ name: 'data', mode }] } }), '');
+  await lab.start('first', COMPOSE);
+  assert.equal(question(COMPOSE), '', 'the choice is made once');
+});
+
+test('[VOL14] a Compose service keeps to one of several volumes, and waits for its node', async () => {
+  const lab = await Lab.with({ n2: FILES, n3: FILES });
+  const [home = ''] = await lab.start('db', COMPOSE);
+  assert.deepEqual(
+    lab.records().map((record) => [record.mode, record.home?.nodeId]),
+    [[VolumeMode.FOLLOW, home]],
+  );
+  lab.runner(home).engine.isCutOff = true;
+  await lab.pass(180);
+  assert.match(lab.errorOf(), new RegExp(`volume data, which is on node ${home} \\(down`));
+});
+
+test("[VOL14] of several volumes, a task gets the one on its other volume's node", async () => {
+  for (const home of ['n2', 'n3']) {
+    const lab = await Lab.with({ n2: FILES, n3: FILES });
+    await lab.start('more', { mounts: [], replicas: 4, constraints: ['node.id==n1'] });
+    await lab.start('most', { mounts: [], replicas: 8, constraints: [`node.id==${home}`] });
+    lab.runner(home).engine.volumes.set('big', FILES);
+    await lab.pass(2);
+    assert.deepEqual(await lab.start('db', { ...COMPOSE, also: 'big' }), [home]);
+  }
 });
 
 test('[VOL13] a task waits for a drained or lost node with options, also under a leader that has no report of it', async () => {

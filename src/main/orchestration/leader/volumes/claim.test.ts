@@ -46,7 +46,7 @@ test('[VOL5] a new service goes to the one machine that has its volume', async (
   assert.deepEqual(await claimWith(on('n4', 'n1')), [true, VolumeMode.FOLLOW, 'n1']);
 });
 
-test('[VOL5] a volume on several machines is loose, and one with driver options is not tracked', async () => {
+test("[VOL5] with Swarm's defaults, a volume on several machines is loose, and one with driver options is not tracked", async () => {
   assert.deepEqual(await claimWith(on('n2', 'n3')), [false, undefined, undefined]);
   assert.deepEqual(await claimWith(on('n2', 'n1')), [true, VolumeMode.LOOSE, 'n1']);
   const nfs = [{ nodeId: 'n2', isLocal: false }];

@@ -1,6 +1,7 @@
 /** Writes the records of a task's volumes in the transaction that assigns it to a node (VOL1, VOL5). */
 import type { Env } from '../../../../shared/kit/env.ts';
 import { constraintTest } from '../../../../shared/model/placement/constraints.ts';
+import { hasComposeDefaults } from '../../../../shared/model/compose-defaults.ts';
 import { GROUP_LABEL } from '../../../../shared/model/data/data-groups.ts';
 import type { Claimant } from '../../../../shared/model/data/data.ts';
 import { originOf } from '../../../../shared/model/data/sent-archives.ts';
@@ -102,10 +103,18 @@ export class VolumeClaims {
    */
   claim(tx: Transaction, row: TaskRow, node: Node): boolean {
     const claimant = claimantOf(row);
-    const found = unrecordedOf(tx, claimant).filter((volume) =>
-      this.#recordExistingData(tx, row, volume, node),
+    const isOnNode = ({ name }: Unrecorded): boolean =>
+      withoutNamesakes(this.#inventory.holders(name)).some(({ nodeId }) =>
+        isSameMachine(tx, nodeId, node.id),
+      );
+    const { here = [], other = [] } = Object.groupBy(unrecordedOf(tx, claimant), (volume) =>
+      isOnNode(volume) ? 'here' : 'other',
     );
-    if (found.length > 0) return false;
+    // A volume that several nodes have gets its home here only if no other volume sends the task away.
+    for (const volumes of [other, here]) {
+      const found = volumes.filter((volume) => this.#recordExistingData(tx, row, volume, node));
+      if (found.length > 0) return false;
+    }
     const bindings = bindingsOf(tx, claimant);
     const isElsewhere = ({ record }: Binding): boolean => {
       const { mode, home } = record?.value ?? {};
@@ -134,7 +143,7 @@ export class VolumeClaims {
     const isHere = isSameMachine(tx, place.home?.nodeId ?? '', chosen.id);
     const isOnSeveral = (place.formerHomes ?? []).length > 0 || volume.holders.length > 1;
     if (last === undefined && written === undefined && isOnSeveral) {
-      // A loose record would let the task start on a node without the volume. Readers need no record.
+      // The scheduler chooses among the nodes that have it. Readers need no record.
       if ((onlyReads || !isHere) && keepOnHolders()) return true;
       if (onlyReads) return false;
     }
@@ -153,7 +162,9 @@ export class VolumeClaims {
     if (home === undefined) return undefined;
     const others = holders.filter(({ id }) => !isSameMachine(view, id, home.id));
     const isSplit = others.length > 0 && allowed.some(({ isEmpty }) => !isEmpty);
-    const mode = volume.written ?? (isSplit ? VolumeMode.LOOSE : VolumeMode.FOLLOW);
+    // With Compose's defaults, the plan has asked which of them is right (VOL19).
+    const isLoose = isSplit && !hasComposeDefaults(row.shared().serviceAnnotations);
+    const mode = volume.written ?? (isLoose ? VolumeMode.LOOSE : VolumeMode.FOLLOW);
     return { mode, state: BOUND, home: placeOf(home), formerHomes: others.map(placeOf) };
   }
 
