@@ -12,6 +12,7 @@ import { updatePolicy, volumeRecords } from '../../../src/main/workloads/volumes
 import { FACTS } from '../../../src/shared/model/nodes/facts.ts';
 import { CreateRunRequest } from '../../../src/shared/wire/gen/runs.ts';
 import { NodeSpecAvailability } from '../../../src/shared/wire/gen/specs.ts';
+import { DIRECTORY_ORIGIN_LABEL } from '../../../src/shared/model/data/sent-archives.ts';
 import { PlannedChange } from '../../../src/shared/wire/gen/consequences.ts';
 import type { Init } from '../../../src/shared/wire/runtime.ts';
 import { ambiguousVolumes } from '../../../src/main/workloads/volumes/ambiguous.ts';
@@ -212,6 +213,10 @@ test('[VOL19] a plan asks which of several volumes with files is right', async (
   assert.equal(question(COMPOSE, { stack: 'other' }), '');
   for (const mode of [VolumeMode.PER_NODE, VolumeMode.LOOSE])
     assert.equal(question(COMPOSE, { deploy: { modes: [{ name: 'data', mode }] } }), '');
+  const sent = { ...COMPOSE, labels: { [DIRECTORY_ORIGIN_LABEL]: '0:0:755' } };
+  assert.notEqual(question(sent), '');
+  await lab.start('reader', { ...sent, ...READER, replicas: 0 });
+  assert.equal(question(sent), '', 'a sent directory that was only read');
   await lab.start('first', COMPOSE);
   assert.equal(question(COMPOSE), '', 'the choice is made once');
 });

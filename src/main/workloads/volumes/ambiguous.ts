@@ -3,6 +3,7 @@ import { type Finding, taskCount } from '../../../shared/client/consequences/fac
 import { hasComposeDefaults } from '../../../shared/model/compose-defaults.ts';
 import { groupNameOf, nodesOfGroup } from '../../../shared/model/data/data-groups.ts';
 import { claimantOfSlot, declaredSpecData } from '../../../shared/model/data/data.ts';
+import { originOf } from '../../../shared/model/data/sent-archives.ts';
 import { constraintTest } from '../../../shared/model/placement/constraints.ts';
 import type { PlannedChange } from '../../../shared/wire/gen/consequences.ts';
 import { type Node, Service } from '../../../shared/wire/gen/objects.ts';
@@ -12,17 +13,24 @@ import type { View } from '../../cluster/store/view.ts';
 import { type Unrecorded, unrecordedOf } from './holders.ts';
 import type { VolumeInventory } from './inventory.ts';
 import { nodesOfMachine } from './machines.ts';
+import { serviceMounts } from './mounts.ts';
 import { countMachines, nodesText } from './node-data/find-sources.ts';
+
+/** Such a directory has the same files on each node. */
+function isSentToReaders(view: View, { name, mount }: Unrecorded): boolean {
+  const mounts = originOf(mount) && serviceMounts(view).get(name);
+  return mounts?.every((each) => each.mount.readonly) === true;
+}
 
 /** The volumes without a record to which the service begins to write. */
 function newlyWritten(view: View, spec: ServiceSpec): readonly Unrecorded[] {
   const stored = view.services.byName(spec.annotations.name);
   const before = stored && taskCount(stored.spec) > 0 ? declaredSpecData(stored.spec) : [];
   const service = Service.create({ id: stored?.id ?? spec.annotations.name, spec });
-  return unrecordedOf(view, { ...claimantOfSlot(service, 1), service }).filter(
-    ({ name, mount, needsPlainData }) =>
-      needsPlainData && !mount.readonly && !before.some((use) => use.writes && use.key === name),
-  );
+  return unrecordedOf(view, { ...claimantOfSlot(service, 1), service })
+    .filter(({ mount, needsPlainData }) => needsPlainData && !mount.readonly)
+    .filter(({ name }) => !before.some((use) => use.writes && use.key === name))
+    .filter((volume) => !isSentToReaders(view, volume));
 }
 
 /** The nodes on which the service may run, and would find files in a plain volume of this name. */
