@@ -82,7 +82,7 @@ build_redis() {
   add_user redis 999 /data
   install "$here/redis-entrypoint.sh" "$root/usr/local/bin/docker-entrypoint.sh"
   pack redis:7-alpine '{
-    "Volumes": {"/data": {}}, "WorkingDir": "/data", "ExposedPorts": {"6379/tcp": {}},
+    "WorkingDir": "/data", "ExposedPorts": {"6379/tcp": {}},
     "Entrypoint": ["docker-entrypoint.sh"], "Cmd": ["redis-server"]
   }'
 }
