@@ -52,7 +52,7 @@ export const HAZARDS = {
       const { intervalMs, retries } = healthCheckOf(cluster.options.traits);
       const startMs = Date.now();
       step.disturb([host], { keeps: PATHS, failsChecks: true }).endMs = startMs;
-      const marker = `/proc/${State.Pid}/root/tmp/broken`;
+      const marker = `/proc/${State.Pid}/root/dev/shm/broken`;
       await host.shell(`touch ${marker}`);
       const wrong = await remaining(
         async () => (await host.containers()).map(({ id }) => id).filter((id) => Id.startsWith(id)),

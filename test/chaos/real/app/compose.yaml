@@ -21,7 +21,7 @@ services:
         if [ -e $$PGDATA/postmaster.pid ]; then sleep ${RECOVERY_SECONDS} & wait; fi
         exec docker-entrypoint.sh postgres
     healthcheck:
-      test: '[ ! -e /tmp/broken ] && pg_isready --host=127.0.0.1 --username=shop'
+      test: '[ ! -e /dev/shm/broken ] && pg_isready --host=127.0.0.1 --username=shop'
       interval: ${CHECK_INTERVAL}
       retries: ${CHECK_RETRIES}
       timeout: 30s
