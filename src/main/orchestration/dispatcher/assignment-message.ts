@@ -13,6 +13,7 @@ import type { Delta, Dependency } from './core/assignments.ts';
 import { type Given, NOTHING_GIVEN } from './driven-secrets.ts';
 import { withNodeSocket } from './socket-mounts.ts';
 import { withVolumesFrom } from '../leader/volumes/anonymous.ts';
+import { withRestartLabel } from '../leader/volumes/restarts.ts';
 import { withRegistryLogin } from '../../workloads/images/registries/stored.ts';
 import type { View } from '../../cluster/store/view.ts';
 import { guardedTask } from '../../workloads/volumes/guard.ts';
@@ -121,7 +122,8 @@ export function assignmentsMessage(
     const row = view.tasks.get(id);
     if (row === undefined) continue;
     const mounted = withNodeSocket(view, row, withGateLabel(view, row, guardedTask(view, row)));
-    const changed = withRegistryLogin(view, row, withVolumesFrom(view, row, mounted));
+    const continued = withRestartLabel(view, row, withVolumesFrom(view, row, mounted));
+    const changed = withRegistryLogin(view, row, continued);
     if (changed === undefined) writeChangeOf(TAG.task, () => row.write(writer), UPDATE);
     else writeChangeOf(TAG.task, () => Task.write(writer, changed), UPDATE);
   }

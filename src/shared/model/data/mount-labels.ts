@@ -89,9 +89,17 @@ export function keptVersionsOf(spec: TaskSpec): readonly KeptVersion[] {
  * - `files`: it also runs as root, so it applies the label `file` in full.
  * - `file-copies`: it can give a changed file to the leader, take one, and delete one.
  * - `previews`: it can say what a sent archive would change in a volume.
+ * - `layers`: a restarted task gets the files that its last container wrote outside its mounts.
  * - `selinux`: its host enforces SELinux on containers.
  */
-export type MountAbility = 'options' | 'paths' | 'files' | 'file-copies' | 'previews' | 'selinux';
+export type MountAbility =
+  | 'options'
+  | 'paths'
+  | 'files'
+  | 'file-copies'
+  | 'previews'
+  | 'layers'
+  | 'selinux';
 
 export const hasMountAbility = (node: Pick<Node, 'description'>, ability: MountAbility): boolean =>
   hasFact(node, FACTS.mounts, ability);

@@ -11,6 +11,9 @@ export const VOLUMES = {
     deployer: true,
     meaning: "The directory's empty subdirectories are sent even if it has no file",
   }),
+  restarts: label('com.skein.restarts', ['container'], {
+    meaning: 'The earlier tasks of its slot, whose files outside their mounts this one takes over',
+  }),
   dataOf: label('com.skein.data-of', ['Docker volume'], {
     meaning: 'It holds a copy of the named volume, or data that was set aside',
   }),

@@ -69,6 +69,9 @@ export const isDirty = (
 export const replacesRunningTasks = (from: ServiceSpec, to: ServiceSpec): boolean =>
   !compare(from.task, to.task).pulled || !deepEqual(from.endpoint, to.endpoint);
 
+/** Whether a task with one spec is merely a restart of a task with the other. */
+export const isSameTask = (a: TaskSpec, b: TaskSpec): boolean => a === b || compare(a, b).pulled;
+
 /** Which parts of two specs are the same. */
 type Comparison = {
   readonly placement: boolean;

@@ -15,6 +15,7 @@ import type {
 } from '../../../cluster/store/controller.ts';
 import { mayKeepVolumes, volumeHolderIn } from '../volumes/anonymous.ts';
 import { hasStarted } from '../volumes/evidence.ts';
+import { fileHolderIn } from '../volumes/restarts.ts';
 import { newestFirst } from '../services/core/tasks.ts';
 import { isGlobal } from '../services/core/rules.ts';
 import { slotOf } from '../services/core/survey.ts';
@@ -108,7 +109,7 @@ export class History implements Controller {
     if (isHistory(row) && !isHistory(old)) return true;
     if (old.desiredState === TaskState.READY && row.desiredState > TaskState.READY) return true;
     if (!this.#isShort) return false;
-    const isStart = old.state < TaskState.STARTING && row.state >= TaskState.STARTING;
+    const isStart = old.state < row.state && row.state >= TaskState.STARTING;
     return (isStart || (isUnprepared(old) && !isUnprepared(row))) && this.#hasOthers(row);
   }
 
@@ -234,5 +235,6 @@ function surplusOf(view: View, place: SlotOfTask, clusterLimit: number): readonl
   if (service === undefined) return [];
   const slot = slotOf(place, { isGlobal: isGlobal(service) });
   const rows = rowsOf(view, service.id, slot);
-  return surplus(rows, clusterLimit, attemptsOf(service), volumeHolderIn(view, service, rows));
+  const holders = [volumeHolderIn(view, service, rows), fileHolderIn(service, rows)];
+  return surplus(rows, clusterLimit, attemptsOf(service), ...holders);
 }

@@ -78,7 +78,7 @@ export class PlacementShapes {
     const own =
       pin === NO_PIN
         ? ports
-        : `${ports} ${pin.homes?.join()} ${pin.preferred} ${pin.outlastsDrain} ${pin.ignoresReplicaLimit}`;
+        : `${ports} ${pin.homes?.join()} ${pin.preferred} ${pin.lastNode} ${pin.outlastsDrain} ${pin.ignoresReplicaLimit}`;
     const key = version < 0 ? '' : this.#keyOf(row.serviceId, version, own + rules.key);
     const shape =
       (version < 0 ? undefined : this.#byKey.get(key)) ?? this.#add(key, row, pin, rules);
@@ -297,16 +297,18 @@ function limited(profile: Profile, rules: NetworkRules): Profile {
 
 /**
  * Adds what the task's volumes require to its profile. A node that has data which the task could
- * leave behind is preferred, before the service's own preferences.
+ * leave behind, or the files of its last run, is preferred, before the service's own preferences.
  */
 function pinned(profile: Profile, pin: Pin): Profile {
-  const { homes, preferred, outlastsDrain, ignoresReplicaLimit } = pin;
+  const { homes, preferred, lastNode, outlastsDrain, ignoresReplicaLimit } = pin;
   const replicasMax = ignoresReplicaLimit ? 0 : profile.replicasMax;
-  const first = preferred === undefined ? [] : [`affinity=node.id==${preferred}`];
+  const nodeId = preferred ?? lastNode;
+  const first = nodeId === undefined ? [] : [`affinity=node.id==${nodeId}`];
   const preferences = [...first, ...profile.preferences];
   if (homes !== undefined)
     return { ...profile, homes, replicasMax, preferences, ...(outlastsDrain && { outlastsDrain }) };
-  return preferred === undefined ? profile : { ...profile, dataNode: preferred, preferences };
+  if (nodeId === undefined) return profile;
+  return { ...profile, preferences, ...(preferred !== undefined && { dataNode: preferred }) };
 }
 
 /** Whether this is the service's current version, which may get new tasks at any time. */

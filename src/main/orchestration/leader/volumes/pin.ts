@@ -57,6 +57,8 @@ export type Pin = {
   readonly ignoresReplicaLimit?: true;
   /** The node that has the data of a loose volume. */
   readonly preferred: string | undefined;
+  /** The node of the task that this one restarts. Unlike `preferred`, it is avoided if it cannot start tasks. */
+  readonly lastNode?: string;
   /** What precedes placement's own reason when the homes have no room for the task. */
   readonly lead: string;
   /** Why none of the homes can take the task, whatever room they have; empty if one can. */

@@ -12,6 +12,7 @@ import { narrow, NO_PIN, type Pin } from './pin.ts';
 import { mayRun } from './stopping-writers.ts';
 import { withComposeData } from './compose-pin.ts';
 import { withoutRemovedData } from './removed-pin.ts';
+import { restartNodeOf } from './restarts.ts';
 import { withGroupRoom } from './room-pin.ts';
 import { withSources } from './source-pin.ts';
 import { type CanTake, withStackVolumes } from './stack-pin.ts';
@@ -58,6 +59,10 @@ const RULES: readonly Rule[] = [
   ({ view, row, canTake }, pin) => canTake && withStackVolumes(view, row, pin, canTake),
   ({ view, row, canTake }, pin) => canTake && withGroupRoom(view, row, pin, canTake),
   ({ view, row }, pin) => withoutRemovedData(view, row, pin),
+  ({ view, row }, pin) => {
+    const lastNode = restartNodeOf(view, row);
+    return lastNode === undefined ? pin : { ...pin, lastNode };
+  },
 ];
 
 /**

@@ -23,6 +23,7 @@ import { removedData } from '../../../workloads/volumes/removed-data.ts';
 import { volumePolicies, volumeRecords } from '../../../workloads/volumes/stored.ts';
 import { hasAnonymousVolumes } from './anonymous.ts';
 import { type CanTake, copiedVolumeOf } from './stack-pin.ts';
+import { restartNodeOf } from './restarts.ts';
 import { taskPinOf } from './task-pin.ts';
 import { NO_PIN, type Pin } from './pin.ts';
 import { writesSharableData } from '../../../../shared/model/data/data.ts';
@@ -60,7 +61,8 @@ export class WaitingTasks {
 
   /** Starts to track a task that waits for a node, if it has data on one. */
   add(row: TaskRow): Pin {
-    if (!this.mayBePinned(row)) return NO_PIN;
+    const isRestart = (view: View): boolean => restartNodeOf(view, row) !== undefined;
+    if (!this.mayBePinned(row) && !this.#store.view(isRestart)) return NO_PIN;
     const { spec } = row.shared();
     const mounts = localVolumesOf(spec);
     const files = keptVersionsOf(spec);

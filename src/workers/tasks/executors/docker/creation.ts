@@ -37,6 +37,8 @@ export class Creation {
   /** When the container is recreated: the anonymous volumes with data to keep, which are the previous task's or its own. */
   writtenVolumes: readonly ContainerMount[] = [];
   covers: Covers = {};
+  /** When the container is recreated for a restart: the ID of the image that its files belong to. */
+  imageId: string | undefined;
   readonly #parts: DockerParts;
   readonly #spec: ContainerSpec;
   readonly #sources: PayloadSources;
@@ -109,7 +111,7 @@ export class Creation {
       const exposed = Object.keys(bindings).map((key) => [key, {}]);
       return {
         ...made,
-        Image: imageReference(this.#spec.image),
+        Image: this.imageId ?? imageReference(this.#spec.image),
         ExposedPorts: { ...made.ExposedPorts, ...Object.fromEntries(exposed) },
         HostConfig: {
           ...made.HostConfig,

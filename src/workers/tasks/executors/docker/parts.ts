@@ -11,6 +11,7 @@ import type { Fences } from './volumes/fences.ts';
 import type { KeptFiles } from './kept-files.ts';
 import type { LogLimit } from './log-limit.ts';
 import type { EngineNetworks } from './networks/networks.ts';
+import type { WritableLayers } from './writable-layers.ts';
 
 /** What all containers of one engine share. */
 export type DockerParts = {
@@ -19,6 +20,7 @@ export type DockerParts = {
   readonly ping: () => Promise<unknown>;
   readonly events: EngineEvents;
   readonly images: EngineImages;
+  readonly layers: WritableLayers;
   readonly logLimit: LogLimit;
   readonly networks: EngineNetworks;
   readonly fences: Fences | undefined;

@@ -40,13 +40,13 @@ const isTriedAgain = ([newest, before]: readonly TaskRow[]): boolean =>
  * before an unprepared one.
  *
  * @param clusterLimit tasks to keep; negative keeps all
- * @param kept another task that must be kept
+ * @param kept other tasks that must be kept
  */
 export function surplus(
   all: readonly TaskRow[],
   clusterLimit: number,
   maxAttempts: number,
-  kept?: TaskRow,
+  ...kept: readonly (TaskRow | undefined)[]
 ): string[] {
   const limit = retention(clusterLimit, maxAttempts);
   if (limit < 0 || all.length <= limit) return [];
@@ -67,7 +67,7 @@ export function surplus(
     between !== undefined && isHistory(between) && older.filter(isCounted).length >= maxAttempts;
   return newestFirst
     .slice(waits || isTriedAgain(newestFirst) ? 2 : 1)
-    .filter((row) => isHistory(row) && row.id !== kept?.id && row !== between)
+    .filter((row) => isHistory(row) && kept.every((each) => each?.id !== row.id) && row !== between)
     .toSorted(
       (a, b) => Number(isCounted(a)) - Number(isCounted(b)) || a.createdAtMs - b.createdAtMs,
     )

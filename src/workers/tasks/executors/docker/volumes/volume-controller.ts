@@ -39,6 +39,10 @@ export class VolumeController extends DockerController {
     await super.resume(cancellation);
   }
 
+  protected override dataReplacedMs(cancellation: Cancellation): Promise<number> {
+    return this.#checks.lastReplacedMs(this.#volumes, cancellation);
+  }
+
   async #requireNoComposeWriter(cancellation: Cancellation): Promise<void> {
     const obstacle = await this.#checks.composeObstacle(this.#volumes, cancellation);
     if (obstacle === undefined) return;

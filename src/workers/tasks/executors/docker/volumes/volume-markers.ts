@@ -42,6 +42,12 @@ const write = (path: string, marker: VolumeMarker): Promise<void> =>
 const covers = (found: VolumeMarker | undefined, wanted: VolumeMarker): boolean =>
   found?.record === wanted.record && found.epoch >= wanted.epoch;
 
+/** When a restore, move or failover last replaced the volume's data, by this host's clock; 0 if none has. */
+export async function replacedAtMs(dataPath: string): Promise<number> {
+  const file = join(dirname(dataPath), MARKER_FILE);
+  return ((await read(file))?.epoch ?? 1) > 1 ? (await stat(file)).mtimeMs : 0;
+}
+
 export type MarkedVolume = {
   readonly name: string;
   /** Its `_data` directory. */

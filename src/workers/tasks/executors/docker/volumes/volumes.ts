@@ -23,7 +23,7 @@ import { configuredPool } from '../../../../../shared/host/pool/volumes.ts';
 import { localDataOf, POOL_LABEL } from '../../../../../shared/model/data/pool.ts';
 import { createInPool, requireCurrentMount, requirePool } from './pooled-volumes.ts';
 import { NODE_ID_LABEL } from '../settings.ts';
-import { exists, type VolumeMarkers } from './volume-markers.ts';
+import { exists, replacedAtMs, type VolumeMarkers } from './volume-markers.ts';
 import { hasBridgesHere } from '../../../../../shared/host/docker/reach.ts';
 import type { DataUse } from '../../../../../shared/model/data/data.ts';
 import { mountLabel } from '../../../../../shared/model/data/mount-labels.ts';
@@ -213,6 +213,16 @@ export class VolumeChecks {
       const path = await this.#pathOf(name, cancellation);
       if (path !== undefined) await markers.mark({ name, path, marker });
     }
+  }
+
+  /** When the data of one of the volumes was last replaced; 0 if never. */
+  async lastReplacedMs({ volumes }: TaskVolumes, cancellation: Cancellation): Promise<number> {
+    let lastMs = 0;
+    for (const { name, marker } of volumes) {
+      const path = (marker?.epoch ?? 1) > 1 ? await this.#pathOf(name, cancellation) : undefined;
+      if (path !== undefined) lastMs = Math.max(lastMs, await replacedAtMs(path));
+    }
+    return lastMs;
   }
 
   /** @throws TemporaryError while a task that this node is ending still writes to one of the volumes */

@@ -1,0 +1,158 @@
+/** A restarted task gets the files of its last container, on real engines with each kind of image store. */
+import assert from 'node:assert/strict';
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { DatabaseSync } from 'node:sqlite';
+import { test } from 'node:test';
+import { type DockerEngine, whyNoEngine } from '../../../../../test/support/dockerd.ts';
+import { Lab } from '../../../../../test/support/lab.ts';
+import { Cancellation } from '../../../../shared/host/tasks/cancellation.ts';
+import { EPOCH_LABEL, RECORD_LABEL } from '../../../../shared/model/data/volume-guard.ts';
+import { LABELS } from '../../../../shared/model/labels/table.ts';
+import { Secret, Task } from '../../../../shared/wire/gen/objects.ts';
+import type { ContainerSpec } from '../../../../shared/wire/gen/specs.ts';
+import { MountType } from '../../../../shared/wire/gen/types.ts';
+import type { Init } from '../../../../shared/wire/runtime.ts';
+import { dockerExecutor } from './executor.ts';
+import { defaultEngineVersion } from './testing/engine-versions.ts';
+
+const skip = whyNoEngine() ?? false;
+const STORES = {
+  overlay2: [],
+  ...(defaultEngineVersion() !== '20.10' && {
+    containerd: ['--feature=containerd-snapshotter', '--storage-driver=overlayfs'],
+  }),
+};
+const COUNT = 'echo run >>/tmp/runs; wc -l </tmp/runs';
+
+async function open(engine: DockerEngine, directory: string) {
+  const warnings: string[] = [];
+  const secret = { data: new Uint8Array() };
+  const directories = {
+    filesBase: directory,
+    keptDir: join(directory, 'kept'),
+    markersDir: join(directory, 'markers'),
+  };
+  const executor = dockerExecutor(
+    { nodeId: 'restarts', hostname: 'a' },
+    { socketPath: engine.socketPath, pull: 'missing', labels: {}, ...directories },
+    { info: () => undefined, warn: (_, text) => void warnings.push(text) },
+  );
+  await executor.describe();
+  warnings.length = 0;
+  async function prepare(id: string, earlier: string, script: string, own: Init<ContainerSpec>) {
+    const value = { image: 'busybox:latest', command: ['sh', '-ec', script], ...own };
+    const task = Task.create({
+      id,
+      nodeId: 'restarts',
+      slot: 1,
+      annotations: { labels: earlier === '' ? {} : { [LABELS.restarts.key]: earlier } },
+      serviceAnnotations: { name: 'app' },
+      spec: { runtime: { case: 'container', value } },
+    });
+    const controller = executor.controller(task, {
+      secret: () => Secret.create({ id: 's', spec: secret }),
+      config: () => assert.fail('it has no config'),
+    });
+    await controller.prepare(new Cancellation());
+    return controller;
+  }
+  /** Runs a task to its end, and returns what it has printed. */
+  async function run(id: string, earlier: string, script: string, own: Init<ContainerSpec> = {}) {
+    const controller = await prepare(id, earlier, script, own);
+    await controller.start(new Cancellation());
+    await controller.wait(new Cancellation());
+    controller.close();
+    return engine.docker('logs', `app.1.${id}`);
+  }
+  return {
+    executor,
+    prepare,
+    run,
+    secret,
+    warnings,
+    [Symbol.asyncDispose]: () => executor.close(),
+  };
+}
+
+for (const [store, flags] of Object.entries(STORES)) {
+  test(`[DOC210] a restarted task has its last files, with ${store}`, { skip }, async (t) => {
+    using lab = new Lab();
+    const { engine } = await lab.startEngine('engine', { flags });
+    const directory = lab.folder('node');
+    await using node = await open(engine, directory);
+    const { executor, prepare, run, secret, warnings } = node;
+
+    await t.test('with its deletions, also after the old container is removed', async () => {
+      assert.equal(await run('a1', '', `rm /bin/vi; ${COUNT}`), '1');
+      assert.equal(await run('a2', 'a1', `test ! -e /bin/vi; ${COUNT}`), '2');
+      await engine.docker('ps', '--all', '--size');
+      await executor.discard('a1');
+      assert.equal(await run('a3', 'a2,a1', COUNT), '3');
+      assert.equal(await run('a4', '', `test -e /bin/vi; ${COUNT}`), '1');
+    });
+
+    await t.test('through tasks that have not started, or could not', async () => {
+      await run('b1', '', COUNT);
+      await prepare('b2', 'b1', COUNT, {});
+      const failing = await prepare('b3', 'b2,b1', '', { command: ['missing'] });
+      for (let i = 0; i < 2; i++)
+        await assert.rejects(failing.start(new Cancellation()), /missing/);
+      await executor.discard('b1');
+      await prepare('b4', 'b3,b2', COUNT, {});
+      assert.equal(await run('b5', 'b4,b3,b2', COUNT), '2');
+    });
+
+    await t.test('with its own secrets', async () => {
+      const target = { case: 'file', value: { name: 'key', mode: 0o444 } } as const;
+      const own = { secrets: [{ secretId: 's', target }] };
+      const script = `cat /run/secrets/key; ${COUNT}`;
+      secret.data = Buffer.from('key ');
+      await run('c1', '', script, own);
+      assert.equal(await run('c2', 'c1', script, own), 'key 2');
+    });
+
+    await t.test('[DOC211] and its image, although the tag has moved', async () => {
+      await engine.docker('tag', 'busybox:latest', 'moving:latest');
+      const own = { image: 'moving:latest' };
+      await run('d1', '', COUNT, own);
+      await engine.docker('commit', '--change=ENV IMAGE=new', 'app.1.b2', 'moving:latest');
+      assert.equal(await run('d2', 'd1', `printf "$IMAGE"; ${COUNT}`, own), '2');
+      assert.equal(await run('d3', '', `printf "$IMAGE"; ${COUNT}`, own), 'new1');
+    });
+
+    await t.test('unless a restore has replaced its data since', async () => {
+      const withEpoch = (epoch: number) => {
+        const labels = { [RECORD_LABEL]: 'record', [EPOCH_LABEL]: String(epoch) };
+        const mount = { type: MountType.VOLUME, source: 'data', target: '/data' };
+        return { mounts: [{ ...mount, volumeOptions: { labels } }] };
+      };
+      await run('f1', '', COUNT, withEpoch(1));
+      assert.equal(await run('f2', 'f1', COUNT, withEpoch(1)), '2');
+      assert.equal(await run('f3', 'f2,f1', COUNT, withEpoch(2)), '1');
+      assert.equal(await run('f4', 'f3,f2,f1', COUNT, withEpoch(2)), '2');
+    });
+
+    await t.test('[DOC212] but not the SQLite log that the node has applied', async () => {
+      const input = join(directory, 'in');
+      mkdirSync(input);
+      using database = new DatabaseSync(join(directory, 'db'));
+      database.exec('PRAGMA journal_mode=WAL; CREATE TABLE t (a); INSERT INTO t VALUES (1)');
+      secret.data = readFileSync(join(directory, 'db'));
+      writeFileSync(join(input, 'log'), readFileSync(join(directory, 'db-wal')));
+      database.exec('PRAGMA wal_checkpoint(TRUNCATE)');
+      const target = { case: 'file', value: { name: '/app.db', mode: 0o640 } } as const;
+      const own = {
+        labels: { 'com.skein.file./app.db': 'rw:./app.db' },
+        mounts: [{ type: MountType.BIND, source: input, target: '/in' }],
+        secrets: [{ secretId: 's', target }],
+      };
+      await run('e1', '', `cat /in/log >/app.db-wal; chown 7:8 /app.db-wal; ${COUNT}`, own);
+      const script = `cp /app.db /in; stat -c '%s %u:%g' /app.db-wal; ${COUNT}`;
+      assert.equal(await run('e2', 'e1', script, own), '0 7:8\n2');
+      assert.ok(readFileSync(join(input, 'app.db')).equals(readFileSync(join(directory, 'db'))));
+    });
+
+    assert.deepEqual(warnings, []);
+  });
+}
