@@ -1,4 +1,4 @@
-/** A stack's volumes fail over by themselves when Skein dies on their host. ordinary-failover.test.ts has further faults. */
+/** A stack's volumes stay when Skein's daemon dies on their host, and fail over once nothing confirms their writer. ordinary-failover.test.ts has further faults. */
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -50,7 +50,7 @@ async function startHost(lab: Lab, name: string) {
 }
 
 test(
-  'the standby takes over with both volumes, and the old task is fenced',
+  '[LEASE18] [LEASE20] both volumes stay while their writer is confirmed; then the standby takes over, and the old task is fenced',
   { skip: whyNoEngine() ?? false },
   async () => {
     using lab = new Lab();
@@ -76,6 +76,12 @@ test(
       assert.match(await skein(lab, 'volume', 'ls'), /failover ready[^]*failover ready/);
       return true;
     });
+
+    await home.daemon.crash();
+    await until('the leader renews the leases without the daemon', WAIT_MS, async () =>
+      (await lab.skein('problems', '--all')).stdout.includes('standby-stale'),
+    );
+    await home.inTask(ping);
 
     await home.daemon.kill();
     assert.equal(await standby.inTask(`${ping}; cat /data/file /files/file`), 'row\nphoto');

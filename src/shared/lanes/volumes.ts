@@ -36,8 +36,13 @@ export type VolumeRequest =
   /** Deletes the volume unless it holds other data than this record's. */
   | { readonly op: 'delete'; readonly name: string; readonly recordId: string };
 
-/** A volume's writers may send packets until the host has been up this long. Undefined: as long as the kernel already has it. */
-export type VolumeFence = { readonly name: string; readonly untilUptimeMs: number | undefined };
+export type VolumeFence = {
+  readonly name: string;
+  /** The volume's writers may send packets until the host has been up this long. Undefined: as long as the kernel already has it. */
+  readonly untilUptimeMs: number | undefined;
+  /** The length of a renewal without the daemon. */
+  readonly leaseMs: number;
+};
 
 /** `isOpen`: a writer of the volume runs, and may have no fence. */
 export type FenceFailure = {

@@ -1,4 +1,4 @@
-/** A simulated host: a real `LeaseKeeper`, with a disk, a kernel's fence, and a clock that runs at its own rate. */
+/** A simulated host: a real `LeaseKeeper`, with a disk, a kernel's fence, a traffic process, and a clock that runs at its own rate. */
 import assert from 'node:assert/strict';
 import { silentLog } from '../../../src/main/log.ts';
 import type { Fence } from '../../../src/main/workloads/volumes/leases/core/lease-table.ts';
@@ -17,15 +17,29 @@ export function clockOf(world: World): { readonly rate: number; readonly nowMs: 
 
 type Peers = Pick<LeaseKeeperOptions, 'askLeader' | 'askStandby'>;
 
+type Writer = {
+  /** Until when the kernel lets the container send. */
+  untilMs: number;
+  /** The length of a renewal without the daemon, if the kernel permits one. */
+  leaseMs?: number | undefined;
+  /** A failover has started another. */
+  isReplaced: boolean;
+};
+
 export class Host {
   readonly id: string;
   /** Undefined while Skein does not run. */
   keeper: LeaseKeeper | undefined;
-  /** The container, and until when the kernel lets it send. `isReplaced`: a failover has started another. */
-  writer: { untilMs: number; isReplaced: boolean } | undefined;
+  writer: Writer | undefined;
   /** The ends of faults, in the world's time. */
   readonly faults = {
+    /** Only the daemon. */
     frozen: 0,
+    /** As on a node of version 0.8, or without a traffic process. */
+    'no offers': 0,
+    'traffic frozen': 0,
+    /** The leader still reaches the traffic process. */
+    'no session': 0,
     'disk full': 0,
     /** The disk with the volumes, and the same disk with the state directory too. */
     'disk fails': 0,
@@ -124,12 +138,32 @@ export class Host {
     keeper.wake();
   }
 
+  /** The traffic process's offer, with the function that applies it. */
+  offer(): (() => Promise<boolean>) | undefined {
+    const [writer, clock] = [this.writer, this.#clock];
+    const leaseMs = writer?.leaseMs;
+    if (writer === undefined || leaseMs === undefined) return undefined;
+    if (this.has('no offers') || this.has('traffic frozen') || this.hasDiskFailed) return undefined;
+    const askedMs = clock.nowMs();
+    return async () => {
+      while (this.has('traffic frozen')) await this.#world.pause(1000);
+      if (this.has('nft fails') || writer.leaseMs !== leaseMs) return false;
+      writer.untilMs = this.#endOf(askedMs + leaseMs, clock);
+      return true;
+    };
+  }
+
+  #endOf(untilMs: number, clock = this.#clock): number {
+    const leftMs = (untilMs - clock.nowMs()) / clock.rate;
+    // The kernel counts from when nft has run.
+    return leftMs > 0 ? this.#world.nowMs + leftMs + this.#world.upTo(1000) : 0;
+  }
+
   #setFence(fences: readonly Fence[]): void {
     this.#fences = fences;
-    const [{ untilMs } = { untilMs: Infinity }] = fences;
+    const [{ untilMs, leaseMs } = { untilMs: Infinity, leaseMs: undefined }] = fences;
     if (this.writer === undefined || untilMs === undefined) return;
-    const leftMs = (untilMs - this.#clock.nowMs()) / this.#clock.rate;
-    // The kernel counts from when nft has run.
-    this.writer.untilMs = leftMs > 0 ? this.#world.nowMs + leftMs + this.#world.upTo(1000) : 0;
+    this.writer.untilMs = this.#endOf(untilMs);
+    this.writer.leaseMs = this.serves ? leaseMs : undefined;
   }
 }

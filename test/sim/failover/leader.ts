@@ -1,9 +1,11 @@
 /** One term of a simulated leader: the real `LeaseBoard` and rules, on a model of the replicated record. */
+import assert from 'node:assert/strict';
 import {
   whileHomeIsLost,
   whileHomeIsUp,
 } from '../../../src/main/workloads/volumes/leases/core/next-lease.ts';
 import { LeaseBoard } from '../../../src/main/workloads/volumes/leases/lease-board.ts';
+import type { AcceptOffer } from '../../../src/shared/host/peers/lease-renewal.ts';
 import { durationOf } from '../../../src/shared/model/time.ts';
 import type { VolumeLease } from '../../../src/shared/wire/gen/volume_records.ts';
 import type { World } from '../world.ts';
@@ -35,6 +37,8 @@ export class Leader {
   /** As this manager has applied it. It stops changing when the majority is lost. */
   volume: Volume;
   hasMajority = true;
+  /** A leader of version 0.8 renews only a daemon's lease. */
+  isOld = false;
   readonly #newId: () => string;
 
   constructor(world: World, volume: Volume) {
@@ -60,6 +64,16 @@ export class Leader {
     this.board.start();
   }
 
+  /** A leader that has lost its majority does not know that yet, and keeps trying. */
+  renew(isHomeReady: boolean, askForOffer: (homeId: string) => Promise<AcceptOffer | undefined>): void {
+    const { lease } = this.volume;
+    if (lease === undefined || this.isOld) return;
+    const ask = () => [askForOffer(lease.homeId)];
+    this.board
+      .renewWithoutDaemon(recordId, lease, isHomeReady, ask)
+      .catch((error: unknown) => assert.match(String(error), /no majority/));
+  }
+
   /** The next version of the record. */
   reconcile(
     volume: Volume,
@@ -74,10 +88,13 @@ export class Leader {
         .filter((id) => id !== homeId && !formerIds.includes(id))
         .map((nodeId) => ({ nodeId, address: '' }));
       const terms = { homeId, epoch, after: durationOf(afterMs), standbys };
-      return { ...volume, lease: standbys.length === 0 ? undefined : whileHomeIsUp(facts, terms) };
+      const next = { ...whileHomeIsUp(facts, terms), writerRuns: false };
+      return { ...volume, lease: standbys.length === 0 ? undefined : next };
     }
     const able = (lease?.standbys ?? []).filter(({ nodeId }) => !unableIds.includes(nodeId));
-    const next = whileHomeIsLost(facts, canFailOver && able.length > 0);
+    const writerRuns = !this.isOld && lease !== undefined && ledger.hasRunningWriter(recordId, lease);
+    const terms = whileHomeIsLost(facts, canFailOver && able.length > 0 && !writerRuns);
+    const next = terms && { ...terms, writerRuns };
     const heir = next && able.find(({ nodeId }) => ledger.mayPromote(recordId, next, nodeId));
     if (heir === undefined) return { ...volume, lease: next };
     return {

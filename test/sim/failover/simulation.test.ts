@@ -6,7 +6,7 @@ import { playSeed } from './simulation.ts';
 const SEEDS = 60n;
 const FIRST = (TEST_SEED - 1n) * SEEDS + 1n;
 
-test('[LEASE1] [LEASE2] [LEASE3] [LEASE4] under faults a replaced writer is fenced, and a lost quorum stops no writer', async () => {
+test('[LEASE1] [LEASE2] [LEASE3] [LEASE4] [LEASE18] under faults a replaced writer is fenced, and neither a lost quorum nor a lost daemon stops a writer', async () => {
   const all: Readonly<Record<string, number>>[] = [];
   for (let seed = FIRST; seed < FIRST + SEEDS; seed += 1n) {
     const { failure, counts } = await playSeed(seed);
@@ -14,10 +14,10 @@ test('[LEASE1] [LEASE2] [LEASE3] [LEASE4] under faults a replaced writer is fenc
       throw new Error(`npm run sim -- --failover --seed ${seed}`, { cause: failure });
     all.push(counts);
   }
-  // Every run ends with one failover from a live writer.
+  // Every run ends with one failover.
   for (const [what, least] of [
     ['failover from a live writer', 2],
-    ['failover from a dead writer', 1],
+    ['failover from a dead writer', 2],
     ['takeover withdrawn', 1],
   ] as const)
     assert.ok(

@@ -1,5 +1,6 @@
 /** The single-writer rule of automatic failover, under partitions, crashes, pauses, failed disks, elections and changes of the settings. */
 import assert from 'node:assert/strict';
+import type { AcceptOffer } from '../../../src/shared/host/peers/lease-renewal.ts';
 import { LEASE_CALL_MS } from '../../../src/shared/model/data/volume-failover.ts';
 import type { Listen } from '../trace.ts';
 import { errorOf, World } from '../world.ts';
@@ -14,6 +15,9 @@ const AFTER_MS = 30_000;
 const DOWN_MS = 10_000;
 const FAULTS = [
   'frozen',
+  'no offers',
+  'traffic frozen',
+  'no session',
   'disk full',
   'disk fails',
   'only disk stalls',
@@ -24,11 +28,14 @@ const FAULTS = [
 ] as const;
 /** In these runs standbys fail their checks, which makes failovers rarer. */
 const UNABLE_EVERY = 5n;
+/** In these runs some leaders have version 0.8. */
+const OLD_EVERY = 4n;
 
 class Simulation {
   readonly counts: Record<string, number> = {};
   readonly #world: World;
   readonly #hasUnableStandbys: boolean;
+  #hasOldLeaders: boolean;
   readonly #hosts: readonly Host[];
   readonly #settings: Settings = {
     isOn: true,
@@ -43,10 +50,12 @@ class Simulation {
   /** It commits at the next tick, or perhaps under the next leader. */
   #proposed: Volume | undefined;
   #homeSeenMs = 0;
+  #electedMs = 0;
 
   constructor(world: World, seed: bigint) {
     this.#world = world;
     this.#hasUnableStandbys = seed % UNABLE_EVERY === 0n;
+    this.#hasOldLeaders = seed % OLD_EVERY === 0n;
     this.#leader = new Leader(world, {
       homeId: 'a',
       epoch: 1,
@@ -61,7 +70,7 @@ class Simulation {
             const { board } = this.#stranded.get(host) ?? this.#leader;
             return this.#call(
               host,
-              () => !host.has('no managers'),
+              () => !host.has('no managers') && !host.has('no session'),
               () => board.sync(id, request),
             );
           },
@@ -111,11 +120,22 @@ class Simulation {
     return promise.finally(cancel);
   }
 
+  /** A leader's requests to a traffic process. A deposed leader reaches only the hosts on its side. */
+  async #askForOffer(leader: Leader, host: Host): Promise<AcceptOffer | undefined> {
+    const isOpen = (): boolean =>
+      !host.has('no managers') && (this.#stranded.get(host) ?? this.#leader) === leader;
+    const ask = <T>(handle: () => Promise<T>): Promise<T | undefined> =>
+      this.#call(host, isOpen, handle).catch(() => undefined);
+    const apply = await ask(async () => host.offer());
+    return apply && (async () => (await ask(apply)) === true);
+  }
+
   #hasSession(host: Host): boolean {
     return (
       host.keeper !== undefined &&
       !host.has('frozen') &&
       !host.has('no managers') &&
+      !host.has('no session') &&
       !this.#stranded.has(host)
     );
   }
@@ -147,6 +167,10 @@ class Simulation {
     const world = this.#world;
     world.after(TICK_MS, () => this.#tick());
     for (const host of this.#hosts) host.check();
+    for (const leader of new Set([this.#leader, ...this.#stranded.values()])) {
+      const isReady = !leader.volume.isHomeLost && this.#homeSeenMs > this.#electedMs;
+      leader.renew(isReady, (id) => this.#askForOffer(leader, this.#host(id)));
+    }
     if (!this.#leader.hasMajority) return;
     this.#commit();
     const { volume } = this.#leader;
@@ -167,6 +191,8 @@ class Simulation {
   #elect(): void {
     this.#leader.hasMajority = false;
     this.#leader = new Leader(this.#world, this.#leader.volume);
+    this.#leader.isOld = this.#hasOldLeaders && this.#world.chance(50);
+    this.#electedMs = this.#world.nowMs;
     if (this.#world.chance(50)) this.#proposed = undefined;
     this.#commit();
   }
@@ -196,6 +222,11 @@ class Simulation {
           host.onResponse = () => (host.faults.frozen = untilMs);
         },
         killed: kill,
+        'killed, and later cut off': () => {
+          kill();
+          world.after(world.upTo(forMs), () => suffer('no managers'));
+        },
+        'writer ends': () => (host.writer = undefined),
         'standbys restart': () => {
           for (const other of this.#hosts.filter((each) => each !== this.#home))
             Object.assign(other, { keeper: undefined }).start();
@@ -230,22 +261,45 @@ class Simulation {
     run();
   }
 
-  /** Once the faults have ended, a lost quorum does not stop the writer, and a home that is dead or has lost its disk is replaced in time. */
+  /** While only its daemon is stopped or frozen, the writer serves without a gap and is not replaced, also by a new leader. */
+  async #checkWithoutDaemon(home: Host): Promise<void> {
+    const world = this.#world;
+    const fault = world.pick(['stopped', 'frozen', 'no session'] as const);
+    if (fault === 'stopped') home.keeper = undefined;
+    else home.faults[fault] = Infinity;
+    for (let ms = 0; ms < 4 * AFTER_MS; ms += TICK_MS) {
+      if (world.chance(2)) this.#elect();
+      await world.pass(TICK_MS);
+      assert.ok(this.#home === home, `the volume has left a running writer: ${fault}`);
+      assert.ok(home.serves, `the fence has cut a running writer off: ${fault}`);
+    }
+    assert.equal(this.#leader.volume.lease?.writerRuns, true, 'nothing says that the writer runs');
+    if (fault === 'stopped') home.start();
+    else home.faults[fault] = 0;
+    await world.pass(20_000);
+  }
+
+  /** Once the faults have ended, neither a lost daemon nor a lost quorum stops the writer, and a home that is dead, cut off or has lost its disk is replaced in time. */
   async #checkProgress(): Promise<void> {
     const world = this.#world;
     Object.assign(this.#settings, { afterMs: AFTER_MS, standbyIds: IDS });
-    await world.pass(120_000);
+    this.#hasOldLeaders = false;
+    await world.pass(240_000);
+    this.#elect();
     for (const id of this.#leader.volume.formerIds) this.#host(id).writer = undefined;
     await world.pass(40_000);
     const home = this.#home;
     assert.equal(this.#leader.volume.lease?.armed, true, 'the volume is not protected at rest');
+    await this.#checkWithoutDaemon(home);
     this.#leader.hasMajority = false;
     for (let ms = 0; ms < 3 * AFTER_MS; ms += 3000) {
       await world.pass(3000);
       assert.ok(home.serves, 'the loss of the quorum has stopped the writer');
     }
-    const end = world.pick(['dead', 'disk fails', 'only disk stalls'] as const);
-    if (end === 'dead') home.keeper = undefined;
+    const end = world.pick(['dead', 'cut off', 'no offers', 'disk fails', 'only disk stalls'] as const);
+    if (end === 'dead' || end === 'no offers') home.keeper = undefined;
+    if (end === 'dead') home.writer = undefined;
+    else if (end === 'cut off') home.faults['no managers'] = home.faults['no peers'] = Infinity;
     else home.faults[end] = Infinity;
     this.#elect();
     await world.pass(AFTER_MS + 15_000);

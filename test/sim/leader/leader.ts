@@ -18,6 +18,7 @@ import { LeaderLoop } from '../../../src/main/orchestration/leader/loop.ts';
 import { Placement } from '../../../src/main/orchestration/leader/placement/placement.ts';
 import { DRAFTS } from '../../../src/main/orchestration/leader/services/early-placement.ts';
 import { canTake } from '../../../src/main/orchestration/leader/volume-moves/targets.ts';
+import type { VolumeWork } from '../../../src/main/orchestration/leader/volume-moves/context.ts';
 import { NO_VOLUME_WORK } from '../../../src/main/orchestration/leader/volume-moves/volume-moves.ts';
 import type { Log } from '../../../src/main/log.ts';
 import { secretDrivers } from '../../../src/main/base/plugins/secret-drivers.ts';
@@ -88,6 +89,8 @@ export class SimulatedLeader {
   inventory: VolumeInventory | undefined;
   /** What nodes answer to the leader's questions, from the next term on. */
   answers: NodeCalls | undefined;
+  /** What a node's traffic process offers. */
+  leaseOffer: NonNullable<VolumeWork['leaseOffer']> = () => Promise.resolve(undefined);
   /** A node's raft member. */
   memberOf: Members['byNode'] = () => undefined;
   /** For writes that no client could make. */
@@ -174,6 +177,7 @@ export class SimulatedLeader {
       ...NO_VOLUME_WORK,
       reports: this.#jobBoard,
       leases: this.leases,
+      leaseOffer: (node, writer) => this.leaseOffer(node, writer),
       storageOf: this.storageOf,
     };
   }

@@ -138,7 +138,7 @@ class Lab {
       turns: world.time.turns,
     }).read();
     return found
-      .flatMap(({ code, reason }) => (/^fail|unreadable/.test(code) ? `${code}: ${reason}` : []))
+      .flatMap(({ code, reason }) => (/^fail|unreadable|stale/.test(code) ? `${code}: ${reason}` : []))
       .join('\n');
   }
 
@@ -733,6 +733,71 @@ test('[LEASE17] a stop also warns of the fence if the volume cannot fail over', 
     lab.problems(),
     /failover-pending: .* fenced shortly before 30s .*connection refused/,
   );
+});
+
+/** The traffic processes confirm each container that runs. Returns the writers whose leases they have renewed. */
+function answerWithoutDaemons({ cluster }: Lab, isApplied = true): readonly string[] {
+  const renewed: string[] = [];
+  cluster.stage.leader().leaseOffer = async ({ id }, { volume, target }) => {
+    if (cluster.runners.get(id)?.isWriting(volume) !== true) return undefined;
+    return async () => isApplied && renewed.push(`${volume}:${target}`) > 0;
+  };
+  return renewed;
+}
+
+/** Only the daemon stops: it reaches nobody, and its containers keep running. */
+function stopDaemon(lab: Lab, { engine }: JobRunner): void {
+  engine.isCutOff = true;
+  lab.isolated.add(engine.id);
+}
+
+test('[LEASE18] [LEASE20] a volume stays while its writer runs, with a problem that outlasts the leader', async () => {
+  const { cluster, lab, home } = await armed();
+  const renewed = answerWithoutDaemons(lab);
+  const [task] = cluster.wanted('db');
+  await cluster.pass(AFTER_S);
+  assert.deepEqual(renewed, []);
+  stopDaemon(lab, home);
+  const stale = /^standby-stale: its standby is getting old: the last copy is from [^\n]*$/;
+  await lab.waits(stale);
+  assert.deepEqual(new Set(renewed), new Set(['data:/data']));
+  cluster.stage.begin();
+  for (let second = 0; second < 2 * AFTER_S; second += 1) {
+    await cluster.pass(1);
+    assert.match(lab.problems(), stale);
+  }
+  lab.revive(home);
+  await lab.ready();
+  assert.deepEqual([cluster.wanted('db')[0]?.id, lab.problems()], [task?.id, '']);
+});
+
+for (const maxLoss of [900, 120]) {
+  test(`[LEASE7] [LEASE20] once that writer has ended, the volume fails over unless its copy is older than ${maxLoss} s`, async () => {
+    const { cluster, lab, home } = await armed({ maxLoss });
+    answerWithoutDaemons(lab);
+    stopDaemon(lab, home);
+    await lab.waits(/^standby-stale/);
+    for (const container of home.engine.running) home.engine.crash(container);
+    await cluster.pass(AFTER_S - 10);
+    assert.equal(cluster.record().lease?.takeoverId, '');
+    await (maxLoss === 900 ? lab.failedOver() : lab.waits(/^failover-blocked: .*max_loss/));
+  });
+}
+
+test('[LEASE4] [LEASE18] a node that cannot apply its renewals is replaced, after the last one that it was granted', async () => {
+  const { cluster, lab, home } = await armed();
+  answerWithoutDaemons(lab, false);
+  stopDaemon(lab, home);
+  await cluster.pass(1.5 * AFTER_S);
+  assert.equal(cluster.record().failedOver, undefined);
+  await lab.failedOver();
+});
+
+test('[LEASE15] [LEASE20] a writer on a failed disk does not keep its volume', async () => {
+  const { lab, home } = await armed();
+  answerWithoutDaemons(lab);
+  home.engine.hasDiskFailed = true;
+  await lab.failedOver();
 });
 
 for (const [isArmed, isShutDown] of [

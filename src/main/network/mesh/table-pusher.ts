@@ -6,6 +6,8 @@ import { hash } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { createSecureContext } from 'node:tls';
 import { askWhetherRuns, type Container } from '../../../shared/host/peers/container-check.ts';
+import { type AcceptOffer, askForOffer, type Writer } from '../../../shared/host/peers/lease-renewal.ts';
+import type { PeerSession } from '../../../shared/host/peers/peer-session.ts';
 import { type PeerIdentity, Peers } from '../../../shared/host/peers/peers.ts';
 import { PEER } from '../../../shared/host/peers/peer-limits.ts';
 import { postTables } from '../../../shared/host/peers/pushed-tables.ts';
@@ -106,13 +108,15 @@ export class TablePusher {
   }
 
   /** Asks the traffic process of a node that is away whether a container runs. Undefined without an answer. */
-  runsContainer(node: Node, container: Container, timeoutMs: number): Promise<boolean | undefined> {
-    const address = meshAddress(node);
-    const session =
-      address === undefined ? undefined : this.#peers.session({ nodeId: node.id, address });
-    return session === undefined
-      ? Promise.resolve(undefined)
-      : askWhetherRuns(session, container, timeoutMs);
+  async runsContainer(node: Node, container: Container, timeoutMs: number): Promise<boolean | undefined> {
+    const session = this.#sessionTo(node);
+    return session && askWhetherRuns(session, container, timeoutMs);
+  }
+
+  /** Asks it for an offer to renew a writer's lease. */
+  async leaseOffer(node: Node, writer: Writer): Promise<AcceptOffer | undefined> {
+    const session = this.#sessionTo(node);
+    return session && askForOffer(session, writer);
   }
 
   /** The nodes whose traffic process has the tables of every commit so far. Waits for those that have been answering. */
@@ -126,6 +130,11 @@ export class TablePusher {
     while (this.#absent.values().some(isAwaited) && performance.now() < untilMs)
       await sleep(TICK_MS);
     return [...this.#absent.values()].filter(isConfirmed).map(({ nodeId }) => nodeId);
+  }
+
+  #sessionTo(node: Node): PeerSession | undefined {
+    const address = meshAddress(node);
+    return address === undefined ? undefined : this.#peers.session({ nodeId: node.id, address });
   }
 
   #identity(): PeerIdentity {

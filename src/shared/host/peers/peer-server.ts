@@ -8,6 +8,7 @@ import {
   type Http2Session,
   type Http2Stream,
   type IncomingHttpHeaders,
+  type OutgoingHttpHeaders,
   type ServerHttp2Session,
   type ServerHttp2Stream,
 } from 'node:http2';
@@ -19,7 +20,8 @@ import { Listeners } from '../listeners/listeners.ts';
 import { destroyAfterReset } from '../socket-options.ts';
 import { pipeBoth, cut } from './pipe-both.ts';
 import { clientIn } from './client-address.ts';
-import { checkContainer, CONTAINER_PATH } from './container-check.ts';
+import { CONTAINER_PATH } from './container-check.ts';
+import { answerAboutContainer } from './lease-renewal.ts';
 import type { Destination } from './core/backends.ts';
 import { PEER, REQUEST_PATH } from './peer-limits.ts';
 import type { PeerRequests } from './peer-requests.ts';
@@ -130,10 +132,10 @@ export class PeerServer {
 
   async #serve(stream: ServerHttp2Stream, headers: IncomingHttpHeaders): Promise<void> {
     stream.on('error', () => stream.destroy());
-    const answer = (status: number): void => {
-      if (!stream.destroyed && !stream.closed)
-        stream.respond({ ':status': status }, { endStream: true });
+    const respond = (response: OutgoingHttpHeaders): void => {
+      if (!stream.destroyed && !stream.closed) stream.respond(response, { endStream: true });
     };
+    const answer = (status: number): void => respond({ ':status': status });
     const caller = (stream.session && this.#sessions.get(stream.session)) ?? '';
     if (caller === '' || this.#options.isRevoked(caller)) {
       answer(403);
@@ -146,7 +148,7 @@ export class PeerServer {
       return;
     }
     if (path === CONTAINER_PATH) {
-      answer(checkContainer(stream, headers));
+      respond(await answerAboutContainer(stream, headers));
       return;
     }
     const { transferSocket, takeTables } = this.#options;

@@ -15,6 +15,8 @@ export type LeaseRequest = { readonly recordId: string; readonly epoch: number }
 /** The rest of `after` allows for clocks that run at different rates, and for the time that a renewal takes to reach the kernel. */
 export const leaseMsOf = (afterMs: number): number => 0.9 * afterMs - 2000;
 
+export const renewalMsOf = (afterMs: number): number => Math.min(10_000, afterMs / 10);
+
 /** A round that waits for both the leader and a standby must fit into the shortest lease twice. */
 export const LEASE_CALL_MS = 4000;
 

@@ -79,6 +79,7 @@ const CLASSES = {
   'copy-overdue': SYMPTOM,
   'unknown-copy': ORDINARY,
   'standby-unusable': SYMPTOM,
+  'standby-stale': STANDING,
   'failover-unready': SYMPTOM,
   'failover-blocked': ORDINARY,
   'failover-pending': SYMPTOM,

@@ -4237,6 +4237,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['armed', 'armed', 6, 'bool', 'optional'],
     ['takeover_id', 'takeoverId', 7, 'string', 'optional'],
     ['operation_id', 'operationId', 8, 'string', 'optional'],
+    ['writer_runs', 'writerRuns', 9, 'bool', 'optional'],
   ],
   'skein.v1.LeaseStandby': [
     ['node_id', 'nodeId', 1, 'string', 'optional'],

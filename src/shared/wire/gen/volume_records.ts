@@ -794,9 +794,10 @@ export type VolumeLease = {
   readonly armed: boolean;
   readonly takeoverId: string;
   readonly operationId: string;
+  readonly writerRuns: boolean;
 };
 
-const KNOWN_VolumeLease: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8]);
+const KNOWN_VolumeLease: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8, 9]);
 export const VolumeLease: Codec<VolumeLease> = {
   name: 'skein.v1.VolumeLease',
   create(init: Init<VolumeLease> = {}): VolumeLease {
@@ -809,12 +810,17 @@ export const VolumeLease: Codec<VolumeLease> = {
       armed: init.armed ?? false,
       takeoverId: init.takeoverId ?? '',
       operationId: init.operationId ?? '',
+      writerRuns: init.writerRuns ?? false,
     };
   },
   encode: (message) => encodeWith(VolumeLease.write, message),
   decode: (bytes) => decodeWith('skein.v1.VolumeLease', VolumeLease.read, bytes),
   write(w: Writer, m: VolumeLease): void {
     let mark = 0;
+    if (m.writerRuns !== false) {
+      w.bool(m.writerRuns);
+      w.varint(72);
+    }
     if (m.operationId !== '') {
       w.string(m.operationId);
       w.varint(66);
@@ -862,6 +868,7 @@ export const VolumeLease: Codec<VolumeLease> = {
     let _armed: boolean = false;
     let _takeoverId: string = '';
     let _operationId: string = '';
+    let _writerRuns: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -891,6 +898,9 @@ export const VolumeLease: Codec<VolumeLease> = {
         case 66:
           _operationId = r.string();
           break;
+        case 72:
+          _writerRuns = r.bool();
+          break;
         default:
           r.skip(tag, KNOWN_VolumeLease);
       }
@@ -904,6 +914,7 @@ export const VolumeLease: Codec<VolumeLease> = {
       armed: _armed,
       takeoverId: _takeoverId,
       operationId: _operationId,
+      writerRuns: _writerRuns,
     };
   },
 };

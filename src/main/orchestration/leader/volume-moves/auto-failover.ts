@@ -11,7 +11,7 @@ import {
   timestampOf,
 } from '../../../../shared/model/time.ts';
 import { hostAgeMs, hostDate, hostTimeText } from '../../../../shared/model/host-time.ts';
-import { leaseOf } from '../../../../shared/model/data/volume-failover.ts';
+import { leaseOf, renewalMsOf } from '../../../../shared/model/data/volume-failover.ts';
 import { CANCELED, operationTitle } from '../../../../shared/model/data/volume-moves.ts';
 import { isAlive, isWanted } from '../../../../shared/model/states.ts';
 import { printable } from '../../../../shared/restic/output.ts';
@@ -47,6 +47,7 @@ import { unlessPassed } from './check-standbys.ts';
 import { hasReason, POLL_MS, type Route, routeOf } from './choose.ts';
 import { type Action, after, type Context, NOTHING } from './context.ts';
 import { currentCopiesOf, currentCopyOn, termsOf } from './lease-terms.ts';
+import { hasRunningWriter, renewForWriters } from './running-writers.ts';
 import { otherNodes, type Refusal } from './targets.ts';
 import { isInFailedPool } from '../../../workloads/volumes/failed-pool.ts';
 
@@ -68,16 +69,18 @@ type Subject = Context & {
 
 /** Stores the lease and the obstacle, if either has changed. */
 function storing(
-  { env }: Context,
-  { id, value: record }: Volume,
-  lease?: VolumeLease,
+  context: Context,
+  volume: Volume,
+  terms?: VolumeLease,
   obstacle?: string,
 ): Action {
+  const { id, value: record } = volume;
+  const lease = terms && { ...terms, writerRuns: hasRunningWriter(context, volume) };
   const known = record.failoverObstacle;
   const error = obstacle?.slice(0, OBSTACLE_LENGTH_MAX).toWellFormed();
   const isSame = error === undefined ? known === undefined : hasReason(known?.error, error);
   if (isSame && deepEqual(lease, record.lease)) return NOTHING;
-  const at = timestampOf(env.nowMs());
+  const at = timestampOf(context.env.nowMs());
   const failoverObstacle =
     error === undefined ? undefined : { error, at, since: known?.since ?? at, count: 1 };
   return { write: (tx) => volumeRecords.update(tx, id, { ...record, lease, failoverObstacle }) };
@@ -187,7 +190,9 @@ type Plan = { readonly source: VolumePlace; readonly target: VolumePlace };
 
 /** Plans the failover, or returns the reason why it must wait. */
 function planOf(subject: Subject): Plan | string {
-  const { view, group } = subject;
+  const { view, volume, group } = subject;
+  if (hasRunningWriter(subject, volume))
+    return `its tasks still run on node ${volume.value.home?.hostname ?? ''}`;
   const source =
     whyNotAutomatic(view, group) ??
     group.map(({ value }) => whyVolumeWaits(subject, value)).find(Boolean) ??
@@ -270,7 +275,7 @@ function endLease(context: Context, volume: Volume): Action {
   };
 }
 
-export function tendLease(context: Context, volume: Volume): Action {
+function nextStep(context: Context, volume: Volume): Action {
   const { view, leases } = context;
   const { value: record } = volume;
   const settings = failoverOf(view, record);
@@ -293,4 +298,13 @@ export function tendLease(context: Context, volume: Volume): Action {
   return isVolumeLost(view, record)
     ? { ...takeOver(subject), ...after(context, POLL_MS) }
     : { ...keepLease(subject, settings), ...after(context, CHECK_MS) };
+}
+
+export function tendLease(context: Context, volume: Volume): Action {
+  const lease = leaseOf(volume.value);
+  const action = nextStep(context, volume);
+  if (lease === undefined) return action;
+  renewForWriters(context, volume, lease);
+  const renewMs = context.env.nowMs() + renewalMsOf(durationMs(lease.after));
+  return { ...action, againMs: Math.min(action.againMs ?? Infinity, renewMs) };
 }

@@ -11,6 +11,7 @@ const SHARED: ReadonlySet<ProblemCode> = new Set([
   'copy-failed',
   'copy-overdue',
   'standby-unusable',
+  'standby-stale',
   'failover-unready',
   'failover-pending',
   'move-failed',

@@ -57,6 +57,7 @@ import type { Found, ProblemSource, SourceReport } from '../source.ts';
 import {
   checkText,
   isFailing,
+  leaseOf,
   openChecksOf,
   recentFailoverOf,
 } from '../../../../shared/model/data/volume-failover.ts';
@@ -199,6 +200,7 @@ function* ofFailover(view: View, volume: Volume, nowMs: number): Iterable<Findin
   if (obstacle === undefined || operation?.error === '' || !isUsed(view, volume)) return;
   const sinceMs = millisOf(obstacle.since);
   if (isVolumeLost(view, record)) {
+    if (leaseOf(record)?.writerRuns === true) return;
     // After a restore of the cluster, "volume-unconfirmed" says what to do.
     if (record.unconfirmed !== undefined && !canFailOver(view, record)) return;
     const warning = undoWarning(record);
@@ -215,7 +217,7 @@ function* ofFailover(view: View, volume: Volume, nowMs: number): Iterable<Findin
   }
 }
 
-/** What becomes of a volume whose node's disk has failed, or whose node's Skein was stopped. */
+/** What becomes of a volume whose node's disk has failed, or whose node's Skein or Docker is away. */
 function* ofHome(view: View, volume: Volume, nowMs: number): Iterable<Finding> {
   const { value: record } = volume;
   const node = view.nodes.get(record.home?.nodeId ?? '');
@@ -239,6 +241,14 @@ function* ofHome(view: View, volume: Volume, nowMs: number): Iterable<Finding> {
   const isStopped =
     (isRestarting(node) && nowMs >= changedMs + STOPPED_MS) ||
     node.status.message === NODE_MESSAGE.notRestarted;
+  if (leaseOf(record)?.writerRuns === true && (isStopped || !isAlive(node))) {
+    const capturedAt = newestCopyOf(record)?.capturedAt;
+    const last = lastText('copy', capturedAt && hostDate(capturedAt).getTime());
+    const program = outage === undefined ? 'Skein' : 'Docker';
+    const reason = `its standby is getting old: ${last}. Its tasks still run on ${host}, so it does not fail over, but nothing is copied until ${program} works there again`;
+    yield { code: 'standby-stale', sinceMs: changedMs, reason, command: inspect };
+    return;
+  }
   const effect = longStopText(record);
   if (!isStopped || effect === undefined || !isUsed(view, volume)) return;
   const reason = `Skein is stopped on ${host}, where its tasks may still accept writes. ${effect}. Start Skein there`;

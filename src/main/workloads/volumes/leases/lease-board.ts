@@ -1,7 +1,9 @@
-/** The leader's `VolumeLeases` service. */
-import type {
+/** The leader's grants of leases: to a daemon that calls `VolumeLeases`, and to a traffic process in its place. */
+import type { AcceptOffer } from '../../../../shared/host/peers/lease-renewal.ts';
+import type { VolumeLease } from '../../../../shared/wire/gen/volume_records.ts';
+import {
   SyncLeasesRequest,
-  SyncLeasesResponse,
+  type SyncLeasesResponse,
 } from '../../../../shared/wire/gen/volume_leases.ts';
 import { notLeader } from '../../../cluster/link/feed.ts';
 import { implement, type Implementation } from '../../../cluster/rpc/service.ts';
@@ -45,5 +47,29 @@ export class LeaseBoard {
     await this.#options.confirmTerm();
     if (ledger === undefined || ledger !== this.ledger) throw notLeader();
     return ledger.answer(nodeId, request, this.#options.volumesFor(nodeId, request));
+  }
+
+  /**
+   * Renews the lease of the home's running writers, if its daemon does not and a renewal is due (LEASE18).
+   * @param askForOffers asks the home about each writer
+   */
+  async renewWithoutDaemon(
+    recordId: string,
+    lease: VolumeLease,
+    isHomeReady: boolean,
+    askForOffers: () => readonly Promise<AcceptOffer | undefined>[],
+  ): Promise<void> {
+    const { ledger } = this;
+    if (ledger?.beginRenewal(recordId, lease, isHomeReady) !== true) return;
+    const offers = (await Promise.all(askForOffers())).filter((offer) => offer !== undefined);
+    if (offers.length === 0) return;
+    await this.#options.confirmTerm();
+    const stored = this.#options
+      .volumesFor(lease.homeId, SyncLeasesRequest.create())
+      .find((volume) => volume.recordId === recordId)?.lease;
+    if (ledger !== this.ledger || stored?.id !== lease.id) return;
+    if (!ledger.grantOffers(recordId, stored)) return;
+    const renewed = await Promise.all(offers.map((accept) => accept()));
+    if (renewed.includes(true)) ledger.noteRunningWriter(recordId);
   }
 }

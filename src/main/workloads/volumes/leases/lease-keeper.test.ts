@@ -70,7 +70,7 @@ test('[LEASE1] a home confirms only a lease that it has saved and set, and renew
   await node.sync(granted);
   assert.deepEqual(
     [node.fences, node.reported?.held[0]?.enforcedId],
-    [[{ name: 'data', untilMs: 26_000 }], ''],
+    [[{ name: 'data', untilMs: 26_000, leaseMs: 25_000 }], ''],
   );
   node.isDiskFull = false;
   await node.sync(granted);
@@ -79,7 +79,7 @@ test('[LEASE1] a home confirms only a lease that it has saved and set, and renew
   await node.sync();
   assert.deepEqual(
     [node.fences, node.reported?.held[0]?.enforcedId],
-    [[{ name: 'data', untilMs: undefined }], ''],
+    [[{ name: 'data', untilMs: undefined, leaseMs: 25_000 }], ''],
   );
 });
 
@@ -108,5 +108,5 @@ test('[LEASE10] a lifted fence stays lifted until a leader responds', async () =
   assert.deepEqual([node.fences, node.restart().fences], [[], []]);
   await node.sync({ held: [takenOver] });
   await assert.rejects(node.keeper.lift('data'), /has begun to fail it over/);
-  assert.deepEqual(node.fences, [{ name: 'data', untilMs: 0 }]);
+  assert.deepEqual(node.fences, [{ name: 'data', untilMs: 0, leaseMs: 25_000 }]);
 });

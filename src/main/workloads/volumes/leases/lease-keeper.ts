@@ -2,7 +2,7 @@
 import { deepEqual } from '../../../../shared/kit/deep-equal.ts';
 import { whyOf } from '../../../../shared/kit/why.ts';
 import { durationMs } from '../../../../shared/model/time.ts';
-import type { LeaseRequest } from '../../../../shared/model/data/volume-failover.ts';
+import { type LeaseRequest, renewalMsOf } from '../../../../shared/model/data/volume-failover.ts';
 import { failedPrecondition } from '../../../../shared/rpc/refusals.ts';
 import {
   HeldLease,
@@ -16,8 +16,7 @@ import type { Cancel, Turns } from '../../../base/kit/turns.ts';
 import type { Log } from '../../../log.ts';
 import { type Fence, LeaseTable } from './core/lease-table.ts';
 
-const RENEW_MAX_MS = 10_000;
-const RENEWALS_PER_DELAY = 10;
+const RETRY_MS = 10_000;
 
 export type FenceProblem = Pick<HeldLease, 'problem' | 'isOpen'>;
 
@@ -116,13 +115,13 @@ export class LeaseKeeper {
     const problemOf = await this.#enforce();
     this.#logExpired();
     const delays = [...held, ...watched].map(
-      ({ lease }) => durationMs(lease.after) / RENEWALS_PER_DELAY,
+      ({ lease }) => renewalMsOf(durationMs(lease.after)),
     );
     const isSettled = granted !== undefined && problemOf() === undefined;
     // The leader waits for the report of a change.
     if (isSettled && !deepEqual(before, [this.#saved, this.#held])) this.wake();
     else if (!isSettled || delays.length > 0)
-      this.#cancelTimer = this.#options.turns.after(Math.min(RENEW_MAX_MS, ...delays), () =>
+      this.#cancelTimer = this.#options.turns.after(Math.min(RETRY_MS, ...delays), () =>
         this.wake(),
       );
   }

@@ -17,8 +17,8 @@ export class ThreadFences {
   set(fences: readonly Fence[]): void {
     // The uptime is read first, so that a pause between the two only shortens the leases.
     const offsetMs = uptime() * 1000 - performance.now();
-    this.list = fences.map(({ name, untilMs }) => ({
-      name,
+    this.list = fences.map(({ untilMs, ...fence }) => ({
+      ...fence,
       untilUptimeMs: untilMs === undefined ? undefined : untilMs + offsetMs,
     }));
   }

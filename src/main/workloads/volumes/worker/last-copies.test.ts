@@ -16,13 +16,10 @@ async function warningsOf(reason: StopReason, responses: Partial<LastCopy>[], wa
   return warnings.join('\n');
 }
 
-test('[LEASE16] a stop waits for its last copy, and warns of the writes that may follow it', async () => {
-  assert.equal(
-    await warningsOf('restart', [{ isPending: true }, { isDone: true }]),
-    'made a last copy of a volume. Skein is stopping. LOSS',
-  );
+test('[LEASE16] a stop waits for its last copy, and warns of no loss while its tasks keep running', async () => {
+  assert.equal(await warningsOf('restart', [{ isPending: true }, { isDone: true }]), '');
   assert.equal(await warningsOf('hostShutdown', [{ isDone: true }]), '');
-  assert.equal(await warningsOf('restart', [{ isDone: true, loss: '' }]), '');
+  assert.match(await warningsOf('restart', [{ error: 'no space' }]), /: no space$/);
 });
 
 test('[LEASE16] a stop continues with a warning if the copy is late or fails, or no leader responds', async () => {

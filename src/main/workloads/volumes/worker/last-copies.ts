@@ -37,8 +37,8 @@ export async function makeLastCopies(
     const copy = isDone
       ? 'made a last copy of a volume'
       : `cannot make a last copy of a volume${cause && `: ${cause}`}`;
-    // At a shutdown the fence is closed, so a last copy has every write that was acknowledged.
-    const mayLose = loss !== '' && (reason === 'restart' || !isDone);
+    // At a shutdown the fence is closed, so a last copy has every write that was acknowledged. A restart causes no failover.
+    const mayLose = loss !== '' && reason === 'hostShutdown' && !isDone;
     if (mayLose) log.warn({ volume }, `${copy}. Skein is stopping. ${loss}`);
     else log[isDone ? 'info' : 'warn']({ volume }, copy);
   }

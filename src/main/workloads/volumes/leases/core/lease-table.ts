@@ -9,7 +9,7 @@ import type {
 } from '../../../../../shared/wire/gen/volume_leases.ts';
 
 /** The writers of a volume may send packets until this time. Undefined after a restart: as long as the kernel has it. */
-export type Fence = { readonly name: string; readonly untilMs: number | undefined };
+export type Fence = { readonly name: string; readonly untilMs: number | undefined; readonly leaseMs: number };
 
 type Held = { readonly entry: NodeLease; readonly untilMs: number | undefined };
 type Watched = { readonly entry: NodeLease; readonly quietSinceMs: number };
@@ -49,8 +49,8 @@ export class LeaseTable {
   }
 
   get fences(): readonly Fence[] {
-    return [...this.#held.values()].flatMap(({ entry: { name, lifted }, untilMs }) =>
-      lifted ? [] : { name, untilMs },
+    return [...this.#held.values()].flatMap(({ entry: { name, lease, lifted }, untilMs }) =>
+      lifted ? [] : { name, untilMs, leaseMs: leaseMsOf(durationMs(lease.after)) },
     );
   }
 

@@ -1,5 +1,6 @@
-/** The leases that the leader has granted in one term, and what nodes have reported about them (LEASE2, LEASE4). */
+/** The leases that the leader has granted in one term, and what nodes have reported about them (LEASE2, LEASE4, LEASE18). */
 import { deepEqual } from '../../../../../shared/kit/deep-equal.ts';
+import { renewalMsOf } from '../../../../../shared/model/data/volume-failover.ts';
 import { durationMs } from '../../../../../shared/model/time.ts';
 import {
   HeldLease,
@@ -21,8 +22,19 @@ export type LeasedVolume = {
   readonly isSuperseded: boolean;
 };
 
+/** A writer counts as running for this many intervals after a renewal, which is less than `after`. */
+const RUNNING_INTERVALS = 5;
+
 type Entry = {
+  /** No failover begins for `after` from the last grant. */
   grantedMs: number;
+  /** A takeover is due `after` from the last grant, not counting those that a traffic process has failed to apply. */
+  renewedMs: number;
+  /** The last grant to the daemon. */
+  syncedMs: number;
+  /** The last request to the traffic process, and its last renewal. */
+  askedMs: number;
+  runningMs?: number;
   home?: { readonly leaseId: string; readonly report: HeldLease };
   readonly standbys: Map<string, WatchedLease & { readonly atMs: number }>;
 };
@@ -58,7 +70,9 @@ export class Ledger {
         held.push(NodeLease.create({ recordId, name, lease }));
         this.#noteHome(recordId, lease, request);
         if (isHomeLost || lease.takeoverId !== '') continue;
-        this.#entryOf(recordId).grantedMs = this.#nowMs();
+        const entry = this.#entryOf(recordId);
+        entry.grantedMs = entry.renewedMs = entry.syncedMs = this.#nowMs();
+        entry.runningMs = -Infinity;
         grantedIds.push(recordId);
       } else if (lease?.standbys.some((each) => each.nodeId === nodeId) === true) {
         watched.push(NodeLease.create({ recordId, name, lease }));
@@ -68,6 +82,40 @@ export class Ledger {
     const supersededIds = idsOf(volumes.filter((each) => each.isSuperseded && !each.isUndecided));
     const undecidedIds = idsOf(volumes.filter((each) => each.isUndecided));
     return { held, watched, grantedIds, supersededIds, undecidedIds };
+  }
+
+  /** Whether to ask the home's traffic process for offers now. A daemon that hangs leaves its node ready for a while. */
+  beginRenewal(recordId: string, lease: VolumeLease, isHomeReady: boolean): boolean {
+    const [entry, nowMs] = [this.#entryOf(recordId), this.#nowMs()];
+    const intervalMs = renewalMsOf(durationMs(lease.after));
+    if (isHomeReady && nowMs - entry.syncedMs < 2 * intervalMs) return false;
+    if (nowMs - entry.askedMs < intervalMs) return false;
+    entry.askedMs = nowMs;
+    return true;
+  }
+
+  /** Whether the offers may be accepted. Call only after a majority has confirmed this leader, since they arrived. */
+  grantOffers(recordId: string, { takeoverId }: VolumeLease): boolean {
+    if (takeoverId !== '') return false;
+    this.#entryOf(recordId).grantedMs = this.#nowMs();
+    return true;
+  }
+
+  noteRunningWriter(recordId: string): void {
+    const entry = this.#entryOf(recordId);
+    entry.renewedMs = entry.runningMs = this.#nowMs();
+  }
+
+  /** Whether a writer's lease is being renewed without the daemon. A new leader begins with what the last one has stored. */
+  hasRunningWriter(recordId: string, { writerRuns, after }: VolumeLease): boolean {
+    const sinceMs =
+      this.#entries.get(recordId)?.runningMs ?? (writerRuns ? this.#beganMs : -Infinity);
+    return this.#nowMs() - sinceMs < RUNNING_INTERVALS * renewalMsOf(durationMs(after));
+  }
+
+  /** For how long this leader has not renewed the lease. */
+  unrenewedMs(recordId: string): number {
+    return this.#nowMs() - (this.#entries.get(recordId)?.renewedMs ?? this.#beganMs);
   }
 
   /** The home's last report, if it was made during this lease. */
@@ -101,6 +149,9 @@ export class Ledger {
   #entryOf(recordId: string): Entry {
     return this.#entries.getOrInsertComputed(recordId, () => ({
       grantedMs: this.#beganMs,
+      renewedMs: this.#beganMs,
+      syncedMs: this.#beganMs,
+      askedMs: -Infinity,
       standbys: new Map(),
     }));
   }

@@ -36,6 +36,6 @@ export function whileHomeIsLost(
   if (lease === undefined) return undefined;
   const armed = lease.armed && ledger.homeReport(recordId, lease)?.isOpen !== true;
   if (!armed || !canFailOver) return { ...lease, armed, takeoverId: '' };
-  const isDue = lease.takeoverId === '' && ledger.quietMs(recordId) >= durationMs(lease.after);
+  const isDue = lease.takeoverId === '' && ledger.unrenewedMs(recordId) >= durationMs(lease.after);
   return isDue ? { ...lease, takeoverId: newId() } : lease;
 }

@@ -12,6 +12,7 @@ import {
   bridgeSettings,
   networkingConfig,
 } from '../../../../../shared/host/docker/network-settings.ts';
+import { containerTable, extendFence, leaseMsIn } from '../../../../../shared/host/fence-rules.ts';
 import { TASK_ID_LABEL } from '../../../../../shared/model/names.ts';
 import { PREDEFINED_LABEL } from '../../../../../shared/model/networks/networks.ts';
 import { Task } from '../../../../../shared/wire/gen/objects.ts';
@@ -21,6 +22,7 @@ import { IMAGE, OwnEngine, whyNoEngine } from '../testing/own-engine.ts';
 
 const WAIT_MS = 60_000;
 const LONG_S = 77_000;
+const LEASE_MS = 25_000;
 const ADDRESS = '10.0.1.5';
 const TASK = Task.create({
   id: 'task1',
@@ -32,8 +34,8 @@ const TASK = Task.create({
   ],
 });
 
-function lease(fences: Fences, seconds: number | undefined): Fences {
-  fences.set([{ name: 'data', untilUptimeMs: seconds && (uptime() + seconds) * 1000 }]);
+function lease(fences: Fences, seconds: number | undefined, leaseMs = LEASE_MS): Fences {
+  fences.set([{ name: 'data', untilUptimeMs: seconds && (uptime() + seconds) * 1000, leaseMs }]);
   return fences;
 }
 const enforce = async (fences: Fences): Promise<void> =>
@@ -119,6 +121,34 @@ describe('fences', { skip }, () => {
       assert.equal(received, 'a');
       await enforce(lease(fences, LONG_S));
       await until('the session continues', WAIT_MS, () => received === 'ab');
+    });
+
+    test(`[FENCE5] with the nft of ${name}, a fence is extended only as the daemon has left it`, async () => {
+      useNft(directory);
+      await using writer = await createWriter();
+      const fences = lease(newThread(), LONG_S);
+      await fences.starting(TASK, writer, writer.start);
+      const { State } = await engine.docker.getContainer(writer.containerId).inspect();
+      const table = containerTable(`/proc/${State.Pid}/ns/net`);
+      const extend = (seconds: number): Promise<void> =>
+        extendFence(table, {
+          name: 'data',
+          untilUptimeMs: (uptime() + seconds) * 1000,
+          leaseMs: LEASE_MS,
+        });
+      await extend(2);
+      await until('the kernel ends the lease', WAIT_MS, () => !answers(1));
+      await enforce(lease(newThread(), undefined));
+      assert.equal(await leaseMsIn(table, 'data'), LEASE_MS);
+      await extend(LONG_S);
+      assertOpen();
+
+      await enforce(lease(fences, LONG_S, 2 * LEASE_MS));
+      await assert.rejects(extend(LONG_S));
+      await enforce(lease(fences, 0));
+      assert.equal(await leaseMsIn(table, 'data'), undefined);
+      await assert.rejects(extend(LONG_S));
+      assertClosed();
     });
   }
 

@@ -4,6 +4,7 @@ import { uptime } from 'node:os';
 import type Docker from 'dockerode';
 import { call, callOptional } from '../../../../../shared/host/docker/calls.ts';
 import { networkSettings } from '../../../../../shared/host/docker/network-settings.ts';
+import { containerTable, type FenceTable, startTable, writeFence } from '../../../../../shared/host/fence-rules.ts';
 import { nftProblem, runNft } from '../../../../../shared/host/nft.ts';
 import { TemporaryError } from '../../../../../shared/host/tasks/errors.ts';
 import { whyOf } from '../../../../../shared/kit/why.ts';
@@ -12,7 +13,6 @@ import { addressesIn } from '../../../../../shared/model/networks/named-places.t
 import { TASK_ID_LABEL } from '../../../../../shared/model/names.ts';
 import { hasNetAdmin } from '../../../../../shared/model/data/unfenceable.ts';
 import type { Task } from '../../../../../shared/wire/gen/objects.ts';
-import { containerTable, type FenceTable, startTable, writeFence } from './fence-rules.ts';
 import { NODE_ID_LABEL } from '../settings.ts';
 
 /** An engine that hangs must not delay the next renewal. */
