@@ -25,7 +25,10 @@ test('[LEASE19] a disk has failed after an I/O error, but not if it is full or h
 test('[LEASE19] a write that stalls is a failure until it ends, and no writes pile up', async (t) => {
   const { promise, resolve } = Promise.withResolvers<void>();
   const write = t.mock.fn(() => promise);
-  assert.equal(await new VolumeDisks(() => promise, { answerMs: 1, stallMs: 1e9 }).works('a'), true);
+  assert.equal(
+    await new VolumeDisks(() => promise, { answerMs: 1, stallMs: 1e9 }).works('a'),
+    true,
+  );
   const disks = new VolumeDisks(write, { answerMs: 1, stallMs: 0 });
   for (const directory of ['a', 'b', 'a']) assert.equal(await disks.works(directory), false);
   assert.equal(write.mock.callCount(), 1);

@@ -111,17 +111,52 @@ const failoverBy = (fault: Fault, faults: Operation['faults'] = []): Operation =
   },
 });
 
+/** The session writes without a gap for that long. Returns a line for the report. */
+async function keepsWriting(session: Session, forMs: number): Promise<string> {
+  const from = session.orders.length - 1;
+  await sleep(forMs);
+  const times = [...session.orders.slice(from).map(({ endMs }) => endMs), Date.now()];
+  const gapMs = Math.max(...times.map((atMs, index) => atMs - (times[index - 1] ?? atMs)));
+  assert.ok(gapMs < GAP_MAX_MS, `it has not answered for ${seconds(gapMs)} s`);
+  return `${times.length - 2} writes, at most ${seconds(gapMs)} s apart`;
+}
+
+/** The leader loses only the daemon of the database's host. Without a failover no loss is stated, so the check of the data allows none. */
+const noFailoverBy = (fault: Fault): Operation => ({
+  changes: [],
+  weight: 0,
+  faults: [],
+  prepares: true,
+  async run(scene) {
+    const { step, cluster } = scene;
+    const home = step.before.database;
+    const session = await prepare(scene);
+    const { epoch } = await cluster.volume();
+    await step.inject(fault, home, async () => {
+      step.beginFault();
+      await step.expect('the database keeps serving, and its standby is a problem', async () => {
+        step.measure(await keepsWriting(session, 2.5 * FAILOVER_AFTER_MS));
+        const { stdout } = await step.attempt(cluster.others(home)[0], ['problems', '--all']);
+        assert.match(stdout, /standby-stale/);
+      });
+    });
+    await step.claim('the volume has not failed over', async () =>
+      assert.equal((await cluster.volume()).epoch, epoch),
+    );
+  },
+});
+
 export const FAILOVERS = {
   'auto-power-cut': failoverBy(FAULTS['power-cut'], ['kill-skein']),
   'auto-isolate': failoverBy(FAULTS.isolate, ['kill-skein']),
   'auto-cut-managers': {
-    ...failoverBy(LASTING_FAULTS.cutManagers),
-    // The database takes orders until its lease ends, so visitors may notice little. The failover loses those orders.
+    ...noFailoverBy(LASTING_FAULTS.cutManagers),
+    // The database keeps taking orders, so visitors may notice little.
     alerts: ['node-down', 'outage', 'quorum'],
   },
-  'auto-kill': failoverBy(LASTING_FAULTS.kill),
-  'auto-freeze': failoverBy(LASTING_FAULTS.freeze),
-  'auto-flush': failoverBy(LASTING_FAULTS.killAndFlush),
+  'auto-kill': noFailoverBy(LASTING_FAULTS.kill),
+  'auto-freeze': noFailoverBy(LASTING_FAULTS.freeze),
+  'auto-flush': noFailoverBy(LASTING_FAULTS.killAndFlush),
 } as const satisfies Record<string, Operation>;
 
 export const DISK_FAILOVERS = {
@@ -207,14 +242,7 @@ export const FAILOVER_OPERATIONS = {
       const third = cluster.host(cluster.others(home).find((each) => each !== standby)?.name);
       await step.command(home, 'node', 'demote', standby.name);
       const keepsServing = async (): Promise<void> => {
-        const from = session.orders.length - 1;
-        await sleep(3 * FAILOVER_AFTER_MS);
-        const times = [...session.orders.slice(from).map(({ endMs }) => endMs), Date.now()];
-        const gapMs = Math.max(...times.map((atMs, index) => atMs - (times[index - 1] ?? atMs)));
-        step.measure(
-          `${times.length - 2} writes without a quorum, at most ${seconds(gapMs)} s apart`,
-        );
-        assert.ok(gapMs < GAP_MAX_MS, `it has not answered for ${seconds(gapMs)} s`);
+        step.measure(`without a quorum, ${await keepsWriting(session, 3 * FAILOVER_AFTER_MS)}`);
         assert.equal((await cluster.raftStatus(home)).leader, 0n, 'there is a leader');
         const { SandboxKey } = (await home.inspect('shop_db')).NetworkSettings;
         assert.match(

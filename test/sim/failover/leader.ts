@@ -65,7 +65,10 @@ export class Leader {
   }
 
   /** A leader that has lost its majority does not know that yet, and keeps trying. */
-  renew(isHomeReady: boolean, askForOffer: (homeId: string) => Promise<AcceptOffer | undefined>): void {
+  renew(
+    isHomeReady: boolean,
+    askForOffer: (homeId: string) => Promise<AcceptOffer | undefined>,
+  ): void {
     const { lease } = this.volume;
     if (lease === undefined || this.isOld) return;
     const ask = () => [askForOffer(lease.homeId)];
@@ -92,7 +95,8 @@ export class Leader {
       return { ...volume, lease: standbys.length === 0 ? undefined : next };
     }
     const able = (lease?.standbys ?? []).filter(({ nodeId }) => !unableIds.includes(nodeId));
-    const writerRuns = !this.isOld && lease !== undefined && ledger.hasRunningWriter(recordId, lease);
+    const writerRuns =
+      !this.isOld && lease !== undefined && ledger.hasRunningWriter(recordId, lease);
     const terms = whileHomeIsLost(facts, canFailOver && able.length > 0 && !writerRuns);
     const next = terms && { ...terms, writerRuns };
     const heir = next && able.find(({ nodeId }) => ledger.mayPromote(recordId, next, nodeId));

@@ -14,10 +14,10 @@ test('[LEASE1] [LEASE2] [LEASE3] [LEASE4] [LEASE18] under faults a replaced writ
       throw new Error(`npm run sim -- --failover --seed ${seed}`, { cause: failure });
     all.push(counts);
   }
-  // Every run ends with one failover.
+  // Every run ends with one failover from a live writer.
   for (const [what, least] of [
     ['failover from a live writer', 2],
-    ['failover from a dead writer', 2],
+    ['failover from a dead writer', 1],
     ['takeover withdrawn', 1],
   ] as const)
     assert.ok(

@@ -226,7 +226,9 @@ class Simulation {
           kill();
           world.after(world.upTo(forMs), () => suffer('no managers'));
         },
-        'writer ends': () => (host.writer = undefined),
+        'writer ends': (): void => {
+          host.writer = undefined;
+        },
         'standbys restart': () => {
           for (const other of this.#hosts.filter((each) => each !== this.#home))
             Object.assign(other, { keeper: undefined }).start();
@@ -296,10 +298,16 @@ class Simulation {
       await world.pass(3000);
       assert.ok(home.serves, 'the loss of the quorum has stopped the writer');
     }
-    const end = world.pick(['dead', 'cut off', 'no offers', 'disk fails', 'only disk stalls'] as const);
+    const end = world.pick([
+      'dead',
+      'cut off',
+      'no offers',
+      'disk fails',
+      'only disk stalls',
+    ] as const);
     if (end === 'dead' || end === 'no offers') home.keeper = undefined;
-    if (end === 'dead') home.writer = undefined;
-    else if (end === 'cut off') home.faults['no managers'] = home.faults['no peers'] = Infinity;
+    if (end === 'dead' || end === 'cut off')
+      home.faults['no managers'] = home.faults['no peers'] = Infinity;
     else home.faults[end] = Infinity;
     this.#elect();
     await world.pass(AFTER_MS + 15_000);

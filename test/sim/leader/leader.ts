@@ -177,7 +177,8 @@ export class SimulatedLeader {
       ...NO_VOLUME_WORK,
       reports: this.#jobBoard,
       leases: this.leases,
-      leaseOffer: (node, writer) => this.leaseOffer(node, writer),
+      leaseOffer: (...question: Parameters<SimulatedLeader['leaseOffer']>) =>
+        this.leaseOffer(...question),
       storageOf: this.storageOf,
     };
   }

@@ -138,7 +138,9 @@ class Lab {
       turns: world.time.turns,
     }).read();
     return found
-      .flatMap(({ code, reason }) => (/^fail|unreadable|stale/.test(code) ? `${code}: ${reason}` : []))
+      .flatMap(({ code, reason }) =>
+        /^fail|unreadable|stale/.test(code) ? `${code}: ${reason}` : [],
+      )
       .join('\n');
   }
 

@@ -6,7 +6,11 @@ import { hash } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { createSecureContext } from 'node:tls';
 import { askWhetherRuns, type Container } from '../../../shared/host/peers/container-check.ts';
-import { type AcceptOffer, askForOffer, type Writer } from '../../../shared/host/peers/lease-renewal.ts';
+import {
+  type AcceptOffer,
+  askForOffer,
+  type Writer,
+} from '../../../shared/host/peers/lease-renewal.ts';
 import type { PeerSession } from '../../../shared/host/peers/peer-session.ts';
 import { type PeerIdentity, Peers } from '../../../shared/host/peers/peers.ts';
 import { PEER } from '../../../shared/host/peers/peer-limits.ts';
@@ -108,7 +112,11 @@ export class TablePusher {
   }
 
   /** Asks the traffic process of a node that is away whether a container runs. Undefined without an answer. */
-  async runsContainer(node: Node, container: Container, timeoutMs: number): Promise<boolean | undefined> {
+  async runsContainer(
+    node: Node,
+    container: Container,
+    timeoutMs: number,
+  ): Promise<boolean | undefined> {
     const session = this.#sessionTo(node);
     return session && askWhetherRuns(session, container, timeoutMs);
   }

@@ -1,5 +1,10 @@
 /** Both ends of the request with which the leader asks whether a container runs. It needs neither the node's daemon nor Docker (AWAY10). */
-import type { IncomingHttpHeaders, IncomingHttpStatusHeader, OutgoingHttpHeaders, ServerHttp2Stream } from 'node:http2';
+import type {
+  IncomingHttpHeaders,
+  IncomingHttpStatusHeader,
+  OutgoingHttpHeaders,
+  ServerHttp2Stream,
+} from 'node:http2';
 import { ioTimeout } from '../../kit/io-timeout.ts';
 import { readKernelFile } from '../files.ts';
 import type { PeerSession } from './peer-session.ts';

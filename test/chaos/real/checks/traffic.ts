@@ -23,8 +23,11 @@ const databaseHits = ({ disturbances, placement }: StepRecord): number[] =>
     .filter(({ hosts }) => hosts.some((host) => placement.db.ever.includes(host)))
     .map(({ startMs }) => startMs);
 
+/** Without the daemon, only a leader renews the lease, and with two daemons away there is none. */
 const mayBeFenced = (step: StepRecord, atMs: number): boolean =>
-  step.isLeased === true && databaseHits(step).some((hitMs) => atMs - hitMs >= LEASE_LEFT_MS);
+  step.isLeased === true &&
+  new Set(step.disturbances.flatMap(({ hosts }) => hosts)).size > 1 &&
+  databaseHits(step).some((hitMs) => atMs - hitMs >= LEASE_LEFT_MS);
 
 const mayBePaused = (step: StepRecord, { startMs, endMs }: Sample): boolean =>
   endMs - startMs > REQUEST_TIMEOUT_MS / 2 &&

@@ -198,7 +198,8 @@ test('no request may fail and no connection be cut when only a daemon is hit', (
   passes({ steps: [step('power-cut', 'h3')], samples });
   const cuts = [{ atMs: 40_000, what: 'the pool', isToDatabase: true }];
   fails({ steps: [frozen], cuts }, /the pool was cut/);
-  passes({ steps: [{ ...frozen, isLeased: true }], cuts });
+  fails({ steps: [{ ...frozen, isLeased: true }], cuts }, /was cut/);
+  passes({ steps: [{ ...step('freeze-skein', 'h2', 'h3'), isLeased: true }], cuts });
   fails({ steps: [{ ...step('freeze-skein', 'h2'), isLeased: true }], cuts }, /was cut/);
 });
 

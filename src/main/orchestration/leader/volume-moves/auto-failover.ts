@@ -68,12 +68,7 @@ type Subject = Context & {
 };
 
 /** Stores the lease and the obstacle, if either has changed. */
-function storing(
-  context: Context,
-  volume: Volume,
-  terms?: VolumeLease,
-  obstacle?: string,
-): Action {
+function storing(context: Context, volume: Volume, terms?: VolumeLease, obstacle?: string): Action {
   const { id, value: record } = volume;
   const lease = terms && { ...terms, writerRuns: hasRunningWriter(context, volume) };
   const known = record.failoverObstacle;

@@ -114,9 +114,7 @@ export class LeaseKeeper {
       await Promise.all(others.map((entry) => this.#askStandbys(entry)));
     const problemOf = await this.#enforce();
     this.#logExpired();
-    const delays = [...held, ...watched].map(
-      ({ lease }) => renewalMsOf(durationMs(lease.after)),
-    );
+    const delays = [...held, ...watched].map(({ lease }) => renewalMsOf(durationMs(lease.after)));
     const isSettled = granted !== undefined && problemOf() === undefined;
     // The leader waits for the report of a change.
     if (isSettled && !deepEqual(before, [this.#saved, this.#held])) this.wake();

@@ -9,7 +9,11 @@ import type {
 } from '../../../../../shared/wire/gen/volume_leases.ts';
 
 /** The writers of a volume may send packets until this time. Undefined after a restart: as long as the kernel has it. */
-export type Fence = { readonly name: string; readonly untilMs: number | undefined; readonly leaseMs: number };
+export type Fence = {
+  readonly name: string;
+  readonly untilMs: number | undefined;
+  readonly leaseMs: number;
+};
 
 type Held = { readonly entry: NodeLease; readonly untilMs: number | undefined };
 type Watched = { readonly entry: NodeLease; readonly quietSinceMs: number };

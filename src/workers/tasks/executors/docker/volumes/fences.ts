@@ -4,7 +4,12 @@ import { uptime } from 'node:os';
 import type Docker from 'dockerode';
 import { call, callOptional } from '../../../../../shared/host/docker/calls.ts';
 import { networkSettings } from '../../../../../shared/host/docker/network-settings.ts';
-import { containerTable, type FenceTable, startTable, writeFence } from '../../../../../shared/host/fence-rules.ts';
+import {
+  containerTable,
+  type FenceTable,
+  startTable,
+  writeFence,
+} from '../../../../../shared/host/fence-rules.ts';
 import { nftProblem, runNft } from '../../../../../shared/host/nft.ts';
 import { TemporaryError } from '../../../../../shared/host/tasks/errors.ts';
 import { whyOf } from '../../../../../shared/kit/why.ts';
