@@ -145,7 +145,7 @@ function ofFailover(facts: Facts, volume: Volume, copy: VolumeStandby): Verdict 
     severity: 'note',
     text:
       `${downText(volume)} until the automatic failover, after ${durationText(after)}. ${loss}. ` +
-      `If only Skein stops there, the writes of up to ${durationText(after)} more are lost; ` +
+      `If its server is only cut off, the writes of up to ${durationText(after)} more are lost; ` +
       `the worst case is ${durationText(durationOf(worstMs))} (max_loss plus after)`,
   };
 }
