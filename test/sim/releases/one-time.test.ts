@@ -1,6 +1,9 @@
-/** Services without `restart` that run once, or fail during their deploy. */
+/** Services without `restart` that run once, or fail. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import type { Plan } from '../../../src/shared/client/deploy/steps.ts';
+import { RESTART_DEFAULT_LABEL } from '../../../src/shared/model/services/default-restart.ts';
+import { withServiceLabel } from '../../../src/shared/model/services/job-runs.ts';
 import { CAUSE_WORDS } from '../../../src/shared/model/tasks/task-cause.ts';
 import { NodeSpecAvailability } from '../../../src/shared/wire/gen/specs.ts';
 import { api, imageOf, Shop, web } from './shop.ts';
@@ -47,34 +50,77 @@ test('[MNG200] one with restart or a port is tried again, and so is one whose de
   }
 });
 
-test('[MNG200] a worker recovers from crashes after its deploy, after an undo, and after a reboot during its deploy', async () => {
-  const causes: Record<string, (shop: Shop) => Promise<string>> = {
-    later: (shop) => {
-      shop.broken.add('worker:1');
-      crash(shop, 'worker:1');
-      return shop.deploy({ api: api('2') });
+const WORKER = { image: 'worker:1' };
+
+/** Whether the worker runs again after it has failed with `err`. */
+async function returns(shop: Shop, err?: string): Promise<boolean> {
+  crash(shop, 'worker:1', err);
+  await shop.settle();
+  return shop.running.includes('worker:1');
+}
+
+test('[MNG200] [MNG9] a failure long after the deploy is final too, also after a reboot, until the next deploy', async () => {
+  for (const more of [{}, { depends_on: ['api'] }]) {
+    const services = { api: api('1'), worker: { ...WORKER, ...more } };
+    const shop = await Shop.open(services);
+    await shop.settle();
+    assert.equal(await returns(shop, CAUSE_WORDS.hostRestart), true);
+    assert.equal(await returns(shop, CAUSE_WORDS.engineRestart), true);
+    assert.equal(await returns(shop), false);
+    assert.equal(await shop.deploy(services), 'ok');
+    assert.ok(shop.running.includes('worker:1'));
+  }
+});
+
+test('[MNG200] a worker returns after its server is lost', async () => {
+  const shop = await Shop.open({ worker: WORKER }, 1n, 2);
+  const [home = assert.fail()] = shop.nodes.runsOn('shop_worker');
+  home.shutDown();
+  await shop.world.pass(600_000);
+  assert.ok(shop.running.includes('worker:1'));
+});
+
+test('[MNG200] a worker returns if its dependency is down, or has just returned from a reboot', async () => {
+  const causes: Record<string, (shop: Shop) => Promise<unknown> | void> = {
+    crashed: (shop) => crash(shop, 'api:1'),
+    rebooted: (shop) => {
+      crash(shop, 'api:1', CAUSE_WORDS.hostRestart);
+      return shop.world.pass(10_000);
     },
-    undo: (shop) => {
-      shop.broken.add('worker:1');
-      return shop.deploy({ worker: { image: 'worker:crash' }, api: api('crash') });
-    },
-    reboot: (shop) => {
-      shop.world.after(5000, () => {
-        shop.broken.add('other:1');
-        crash(shop, 'other:1', CAUSE_WORDS.hostRestart);
-      });
-      return shop.deploy({ other: { image: 'other:1' }, api: api('2') });
+    stopped: async (shop) => {
+      const serviceId = shop.nodes.service('shop_api')?.id ?? assert.fail();
+      await shop.nodes.during(shop.connect().operator.StopService({ serviceId }));
+      await shop.settle();
     },
   };
   for (const [name, cause] of Object.entries(causes)) {
-    const shop = await Shop.open({ worker: { image: 'worker:1' } });
-    const result = await cause(shop);
-    await shop.world.pass(20_000);
-    const [image = ''] = shop.broken;
-    shop.broken.clear();
-    await shop.world.pass(20_000);
-    assert.ok(shop.running.includes(image), `${name}: ${result}`);
+    const shop = await Shop.open({ worker: { ...WORKER, depends_on: ['api'] } });
+    await shop.world.pass(600_000);
+    await cause(shop);
+    assert.ok(await returns(shop), name);
   }
+});
+
+test('[MNG201] a worker of version 0.8 keeps its restarts until its next change, whose plan says so', async () => {
+  const shop = await Shop.open({ worker: WORKER });
+  const { id, meta, spec } = shop.nodes.service('shop_worker') ?? assert.fail();
+  const older = withServiceLabel(spec, RESTART_DEFAULT_LABEL, 'true');
+  await shop.nodes.during(
+    shop
+      .connect()
+      .control.UpdateService({ serviceId: id, serviceVersion: meta.version, spec: older }),
+  );
+  const planOf = async (worker: object): Promise<Plan> => {
+    const plans: Plan[] = [];
+    assert.equal(await shop.deploy({ worker }, { onPlan: (plan) => void plans.push(plan) }), 'ok');
+    return plans[0] ?? assert.fail();
+  };
+  const unchanged = await planOf(WORKER);
+  assert.deepEqual([unchanged.steps, unchanged.warnings], [[], undefined]);
+  assert.equal(await returns(shop), true);
+  const changed = await planOf({ ...WORKER, environment: { A: '1' } });
+  assert.match(String(changed.warnings), /shop_worker is not restarted after a failure/);
+  assert.equal(await returns(shop), false);
 });
 
 test('[MNG200] the undo brings back a worker whose new version has failed', async () => {

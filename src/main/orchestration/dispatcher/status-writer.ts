@@ -36,6 +36,8 @@ export type Report = {
   /** The reporting node. */
   readonly nodeId: string;
   readonly status: TaskStatus;
+  /** When the node's session began. */
+  readonly registeredMs?: number;
 };
 
 export type StatusWriterOptions = {
@@ -116,14 +118,14 @@ export class StatusWriter {
     const atMs = nowMs();
     const appliedAt = timestampOf(atMs);
     const written = store.batch(reports.values(), (tx, report) => {
-      const { taskId, place } = report;
+      const { taskId, place, registeredMs = 0 } = report;
       const row = tx.tasks.get(taskId, place);
       if (row === undefined || row.nodeId !== report.nodeId) return;
       const status = withGuardExplained(tx, row, report.status);
       if (row.state > status.state) return;
       if (row.state === status.state && sameReport(row.status(), status)) return;
       const applied = { ...status, appliedBy: nodeId, appliedAt };
-      const label = exitLabelOf(tx, row, status, atMs);
+      const label = exitLabelOf(tx, row, status, { nowMs: atMs, registeredMs });
       if (label !== undefined) {
         const task = row.toTask();
         const labels = { ...task.annotations.labels, [label]: 'true' };

@@ -4,12 +4,18 @@ import { COMPOSE_DEFAULTS, DEFAULTS_LABEL } from '../../../shared/model/compose-
 import { withNeeds } from '../../../shared/model/depends-on.ts';
 import { FACTS } from '../../../shared/model/nodes/facts.ts';
 import { START_TIMEOUT_LABEL } from '../../../shared/model/readiness.ts';
+import {
+  FINAL_FAILURE_LABEL,
+  LISTENED_LABEL,
+  RESTART_DEFAULT_LABEL,
+  TRIED_ONCE,
+} from '../../../shared/model/services/default-restart.ts';
 import { successionLabels } from '../../../shared/model/services/succession.ts';
 import { EXITED_WAITING_LABEL } from '../../../shared/model/tasks/task-cause.ts';
 import { timestampOf } from '../../../shared/model/time.ts';
 import { DOCKER_LABEL } from '../../../shared/stack/labels.ts';
 import { Service, Task } from '../../../shared/wire/gen/objects.ts';
-import { TaskState } from '../../../shared/wire/gen/types.ts';
+import { RestartPolicyRestartCondition, TaskState } from '../../../shared/wire/gen/types.ts';
 import { Bench } from './testing/bench.ts';
 
 const { STARTING, RUNNING, FAILED } = TaskState;
@@ -90,4 +96,42 @@ test('[MNG93] any other exit is a crash', async () => {
     { err: 'task: non-zero exit (137): out of memory' },
   ];
   for (const scene of scenes) assert.ok(!(await isExcused(scene)), JSON.stringify(scene));
+});
+
+/** Of a task on a Docker Engine node. */
+async function isFinal(
+  labels: Record<string, string>,
+  isOlderThanSession = false,
+): Promise<boolean> {
+  await using bench = await Bench.open();
+  const annotations = {
+    name: 'worker',
+    labels: { ...LABELS, [RESTART_DEFAULT_LABEL]: TRIED_ONCE },
+  };
+  const task = { restart: { condition: RestartPolicyRestartCondition.ON_FAILURE } };
+  const engine = { engineVersion: '28.0.0', plugins: [{ type: FACTS.runtime, name: 'docker' }] };
+  const register = () =>
+    bench.calls.open('n1', 'Session', { description: { hostname: 'n1', engine } }).next();
+  let { sessionId } = await register();
+  await bench.write((tx) =>
+    tx.services.create(Service.create({ id: 'worker', spec: { annotations, task } })),
+  );
+  bench.clockMs += 10_000;
+  await bench.createTask('t', {
+    serviceId: 'worker',
+    serviceAnnotations: annotations,
+    annotations: { labels },
+  });
+  bench.clockMs += 10_000;
+  if (isOlderThanSession) ({ sessionId } = await register());
+  const updates = [{ taskId: 't', status: { state: FAILED, err: 'task: non-zero exit (255)' } }];
+  await bench.calls.ask('n1', 'UpdateTaskStatus', { sessionId, updates });
+  await bench.stop(true);
+  return bench.store.view((view) => view.tasks.get('t')?.label(FINAL_FAILURE_LABEL)) !== undefined;
+}
+
+test('[MNG200] a failure is not final if the task has listened, or its Docker Engine may have restarted', async () => {
+  assert.equal(await isFinal({}), true);
+  assert.equal(await isFinal({ [LISTENED_LABEL]: 'true' }), false);
+  assert.equal(await isFinal({}, true), false);
 });

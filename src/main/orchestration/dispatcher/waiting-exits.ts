@@ -1,10 +1,10 @@
 /**
  * Many programs exit until their broker or database listens, and rely on being restarted. That is no crash (MNG84, MNG93).
- * An import that fails during its deploy must not be restarted, because it would repeat its work (MNG200).
+ * An import that fails must not be restarted, because it would repeat its work (MNG200).
  */
 import { isJob } from '../../../shared/model/checks/service-checks.ts';
 import { hasComposeDefaults } from '../../../shared/model/compose-defaults.ts';
-import { dependsOn, needsOf } from '../../../shared/model/depends-on.ts';
+import { dependsOn } from '../../../shared/model/depends-on.ts';
 import { runsContainers } from '../../../shared/model/data/host-paths.ts';
 import {
   awaitedPorts,
@@ -13,11 +13,15 @@ import {
   startTimeoutMsOf,
 } from '../../../shared/model/readiness.ts';
 import {
-  FAILED_IN_DEPLOY_LABEL,
+  FINAL_FAILURE_LABEL,
   isTriedOnce,
+  LISTENED_LABEL,
+  mayRunOnce,
 } from '../../../shared/model/services/default-restart.ts';
 import { successionOf } from '../../../shared/model/services/succession.ts';
-import { hasFailed } from '../../../shared/model/states.ts';
+import { supervisesPartly } from '../../../shared/model/services/container-supervision.ts';
+import { hasFailed, isWanted } from '../../../shared/model/states.ts';
+import { isStopped } from '../../../shared/model/stopped.ts';
 import {
   EXITED_WAITING_LABEL,
   firstAwaited,
@@ -38,7 +42,6 @@ import {
   type TaskStatus,
 } from '../../../shared/wire/gen/types.ts';
 import type { TaskRow, View } from '../../cluster/store/view.ts';
-import { checkOf, releasesOf } from '../../workloads/releases/stored.ts';
 
 /** How long a running task may need to listen if nothing has checked that, unless its service sets a start timeout. */
 const UNCHECKED_MS = 60_000;
@@ -78,56 +81,53 @@ const isOnItsWay = (row: TaskRow): boolean =>
   ['starting', 'serving'].includes(taskCondition(row, undefined)) &&
   (row.state < TaskState.ASSIGNED ? row.err === '' : firstAwaited(row) === undefined);
 
-/** Whether an open release has asked for this task. Once a task was lost with its node, all later ones are restarts. */
-function isAttemptOfDeploy(view: View, row: TaskRow, service: Service): boolean {
-  const { id, spec, specVersion, previousSpec, updateStatus } = service;
-  const isUndone = previousSpec === undefined && updateStatus !== undefined;
-  if (isUndone || row.specVersion !== specVersion?.index) return false;
-  const [newest] = releasesOf(view, stackOf(service) ?? '');
-  if (newest === undefined) return false;
-  const { release } = newest;
-  if (release.restores > 0 || release.outcome === 'failed') return false;
-  if (checkOf(view, release)?.check.changed.includes(spec.annotations.name) !== true) return false;
-  // The lost task may have left the history, but its successors' failures show it.
-  const hasNeeds = needsOf(spec.annotations.labels).length > 0;
-  const labels = [FAILED_IN_DEPLOY_LABEL, ...(hasNeeds ? [EXITED_WAITING_LABEL] : [])];
-  return view.tasks
-    .byService(id)
-    .filter((each) => each.specVersion === row.specVersion)
-    .every(
-      (each) =>
-        each.createdAtMs >= millisOf(release.time) &&
-        (each.state !== TaskState.FAILED || labels.some((key) => each.label(key))) &&
-        !isNodeOrEngineDown(view.nodes.get(each.nodeId)),
-    );
+/** Whether nothing shows that the task is a server's, or that it was meant to be restarted. */
+const mayBeOneTime = (view: View, row: TaskRow, { id, spec }: Service): boolean =>
+  mayRunOnce(spec) &&
+  isTriedOnce(spec.annotations) &&
+  isTriedOnce(row.shared().serviceAnnotations) &&
+  successionOf(row) === undefined &&
+  !view.tasks.byService(id).some((each) => each.label(LISTENED_LABEL) !== undefined);
+
+/** Whether a dependency is starting or down. One that has ended permanently is neither, because no restart would help. */
+function isAway(view: View, server: Service, nowMs: number): boolean {
+  if (isJob(server.spec)) return false;
+  const isTaskAway = (row: TaskRow): boolean => {
+    const node = view.nodes.get(row.nodeId);
+    const condition = taskCondition(row, node);
+    if (condition === 'serving') return nowMs < startEndsAtMs(server, row);
+    if (condition === 'stopping') return !isNodeOrEngineDown(node);
+    // The leader has yet to replace a failed task that is still wanted.
+    return condition !== 'ended' || (isWanted(row) && hasFailed(row));
+  };
+  return isStopped(server.spec) || view.tasks.byService(server.id).some(isTaskAway);
 }
 
-const isAway = (view: View, { id }: Service): boolean =>
-  view.tasks
-    .byService(id)
-    .some((row) =>
-      ['starting', 'unknown'].includes(taskCondition(row, view.nodes.get(row.nodeId))),
-    );
-
-/** The label for a task that this report ends, if the exit is no ordinary crash. */
+/**
+ * The label for a task that this report ends, if the exit is no ordinary crash.
+ * @param registeredMs when the node's session began
+ */
 export function exitLabelOf(
   view: View,
   row: TaskRow,
   status: TaskStatus,
-  nowMs: number,
+  { nowMs, registeredMs }: { readonly nowMs: number; readonly registeredMs: number },
 ): string | undefined {
   if (!hasExitError(status) || row.state > TaskState.RUNNING) return undefined;
   const [node, client] = [view.nodes.get(row.nodeId), view.services.get(row.serviceId)];
   if (node === undefined || !runsContainers(node)) return undefined;
   if (client === undefined || !hasComposeDefaults(client.spec.annotations)) return undefined;
   if (client.spec.task.restart?.condition === RestartPolicyRestartCondition.NONE) return undefined;
-  const isOnce =
-    isTriedOnce(client.spec) && !successionOf(row) && isAttemptOfDeploy(view, row, client);
+  // A Docker Engine reports its own restart, or its host's, as an exit. It then registers again.
+  const mayBeInterrupted = supervisesPartly(node) && row.createdAtMs < registeredMs;
+  const isOnce = !mayBeInterrupted && mayBeOneTime(view, row, client);
   // Which service a program needs is unknown. Only a declared one is worth the risk of repeating its work.
   const needed = [...view.services.all()].filter((each) => !isOnce || dependsOn(client, each));
   const isWaiting =
     taskCause(status) === undefined &&
     needed.some((server) => isStartingFor(view, server, client, nowMs));
   if (isWaiting) return EXITED_WAITING_LABEL;
-  return isOnce && !needed.some((each) => isAway(view, each)) ? FAILED_IN_DEPLOY_LABEL : undefined;
+  return isOnce && !needed.some((each) => isAway(view, each, nowMs))
+    ? FINAL_FAILURE_LABEL
+    : undefined;
 }

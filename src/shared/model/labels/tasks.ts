@@ -22,9 +22,12 @@ export const TASKS = {
   exitedWaiting: label('com.skein.exited-waiting', ['task'], {
     meaning: 'It exited while a service that it may need was starting, which fails no update',
   }),
-  failedInDeploy: label('com.skein.failed-in-deploy', ['task'], {
+  finalFailure: label('com.skein.failed-in-deploy', ['task'], {
     meaning:
-      'It failed during its own deploy and its service has [no `restart`](../reference/health-check-rules.md#without-restart), so no task follows it',
+      'It failed, at any time, and its service has [no `restart`](../reference/health-check-rules.md#without-restart), so no task follows it',
+  }),
+  listened: label('com.skein.listened', ['task'], {
+    meaning: 'It has listened on a port, so its service is restarted although it has no `restart`',
   }),
   movedFrom: label('com.skein.moved-from', ['task', 'container'], {
     meaning: 'The task that this one replaced in a [move](../deploy/placement.md#rebalance-tasks)',

@@ -11,12 +11,22 @@ export const hasDefaultRestart = ({ annotations, task }: ServiceSpec): boolean =
   RESTART_DEFAULT_LABEL in annotations.labels &&
   task.restart?.condition === RestartPolicyRestartCondition.ON_FAILURE;
 
-/** Whether nothing shows that the service is a server, so that a failure during its own deploy is final (MNG200). */
-export const isTriedOnce = (spec: ServiceSpec): boolean =>
+/** Whether nothing in its file shows that the service is a server. */
+export const mayRunOnce = (spec: ServiceSpec): boolean =>
   hasDefaultRestart(spec) && isUnchecked(spec);
 
+/** The label's value for such a service. Version 0.8 stored `true`, and restarted it after its deploy. */
+export const TRIED_ONCE = 'once';
+
+/** Whether a task's own failure is final (MNG200). Takes a service's annotations, or a task's copy of them. */
+export const isTriedOnce = ({ labels }: ServiceSpec['annotations']): boolean =>
+  labels[RESTART_DEFAULT_LABEL] === TRIED_ONCE;
+
 /** Marks the task with that failure. */
-export const FAILED_IN_DEPLOY_LABEL = LABELS.failedInDeploy.key;
+export const FINAL_FAILURE_LABEL = LABELS.finalFailure.key;
+
+/** Marks a task of such a service that was seen to listen on a port. The service is then a server. */
+export const LISTENED_LABEL = LABELS.listened.key;
 
 /**
  * A task without `restart` that exits with 0 after this long was probably a server (MNG15). A service that runs once has

@@ -7,7 +7,12 @@ import { test } from 'node:test';
 import { TEST_SEED } from '../../../../../test/support/seed.ts';
 import { Random } from '../../../../shared/kit/random.ts';
 import { COMPOSE_DEFAULTS, DEFAULTS_LABEL } from '../../../../shared/model/compose-defaults.ts';
-import { RESTART_DEFAULT_LABEL } from '../../../../shared/model/services/default-restart.ts';
+import {
+  LISTENED_LABEL,
+  RESTART_DEFAULT_LABEL,
+  TRIED_ONCE,
+} from '../../../../shared/model/services/default-restart.ts';
+import { InspectPortsResponse } from '../../../../shared/wire/gen/routes.ts';
 import { NodeSpecAvailability, type ServiceSpec } from '../../../../shared/wire/gen/specs.ts';
 import {
   NodeStatusState,
@@ -93,5 +98,20 @@ test('[MNG14] exit code 0 completes an update if the old task kept failing, but 
     assert.equal(fleet.running(), Number(afterMs === 9500), fleet.print());
     await deploy(fleet, 'done 100', spec);
     assert.equal(fleet.service?.updateStatus?.state, expected, fleet.print());
+  }
+});
+
+test('[MNG200] the leader stores that a task which is tried once has listened', async () => {
+  for (const ports of [[], [6379]]) {
+    const fleet = new Fleet();
+    await fleet.pass(1000);
+    fleet.inspectPorts = async () => InspectPortsResponse.create({ ports });
+    fleet.begin();
+    const labels = { [DEFAULTS_LABEL]: COMPOSE_DEFAULTS, [RESTART_DEFAULT_LABEL]: TRIED_ONCE };
+    await deploy(fleet, 'server', { ...specWith(), annotations: { labels } });
+    const marks = fleet.store.view((view) =>
+      view.tasks.byService('web').map((row) => row.label(LISTENED_LABEL) !== undefined),
+    );
+    assert.deepEqual(marks, [ports.length > 0]);
   }
 });

@@ -4,6 +4,7 @@
  */
 import { whyOf } from '../../../../shared/kit/why.ts';
 import { startTimeoutMsOf } from '../../../../shared/model/readiness.ts';
+import { isTriedOnce, LISTENED_LABEL } from '../../../../shared/model/services/default-restart.ts';
 import { isUnroutedCompose } from '../../../../shared/model/services/routed-updates.ts';
 import { successionLabels } from '../../../../shared/model/services/succession.ts';
 import { isServing } from '../../../../shared/model/tasks/task-condition.ts';
@@ -13,6 +14,7 @@ import {
   type InspectPortsResponse,
 } from '../../../../shared/wire/gen/routes.ts';
 import { type Enqueue, type Leading, resultOf } from '../../../cluster/store/controller.ts';
+import type { Transaction } from '../../../cluster/store/transaction.ts';
 import type { TaskRow } from '../../../cluster/store/view.ts';
 import { eachTask, type Part } from '../rows.ts';
 import { rulesOf } from './core/rules.ts';
@@ -32,6 +34,14 @@ type Known = { ports: readonly number[]; specVersion?: number; readonly sinceMs:
  */
 const isObserved = ({ spec }: Service): boolean =>
   isUnroutedCompose(spec) && startTimeoutMsOf(spec.annotations.labels) > 0;
+
+/** Stored, because the next leader must also restart a server whose file has no `restart` (MNG200). */
+function markListened(tx: Transaction, taskId: string): void {
+  const task = tx.tasks.get(taskId)?.toTask();
+  if (task === undefined) return;
+  const labels = { ...task.annotations.labels, [LISTENED_LABEL]: 'true' };
+  tx.tasks.update({ ...task, annotations: { ...task.annotations, labels } });
+}
 
 export class KnownPorts {
   readonly #leading: Leading;
@@ -88,6 +98,13 @@ export class KnownPorts {
         Object.assign(known, { ports, specVersion: row.specVersion });
     } catch (error) {
       log.debug({ taskId: row.id, error: whyOf(error) }, "cannot read a task's ports");
+    }
+    const isListening = known.ports.length > 0 && known.specVersion === row.specVersion;
+    if (isListening && isTriedOnce(service.spec.annotations)) {
+      const isNew = store.head(
+        (view) => view.tasks.get(row.id)?.label(LISTENED_LABEL) === undefined,
+      );
+      if (isNew) yield (tx) => markListened(tx, row.id);
     }
     const ageMs = env.nowMs() - sinceMs;
     if (ageMs > startTimeoutMsOf(service.spec.annotations.labels)) return undefined;

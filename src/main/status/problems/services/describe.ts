@@ -143,7 +143,7 @@ function wordsOf(subject: Subject, { code, taskId, failure }: Finding): Words {
     const reason =
       words?.reason ?? (failure.err || 'the task exits with code 0 soon after it starts');
     const why = hasDefaultRestart(service.spec)
-      ? 'without "restart", a service that fails during its deploy is not tried again'
+      ? 'without "restart", a service that fails is not tried again; set "restart: always" if it is a worker'
       : 'the restart policy allows no further attempt';
     const end = failure.isFinal ? `; ${why}` : '';
     // The command names the service: a crash loop removes this task before an alert is read.

@@ -12,7 +12,7 @@ import type { ServiceSpec } from '../../../wire/gen/specs.ts';
 import { withoutInternalPorts } from './internal-ports.ts';
 import { withPortAddresses } from './port-addresses.ts';
 import { withDomainName, withLinkedNeeds, withStableHostname } from './default-names.ts';
-import { withDefaultRestart } from './default-restart.ts';
+import { withDefaultRestart, withOneAttempt } from './default-restart.ts';
 import { withComposeWords } from './command-words.ts';
 import { withComposeMounts } from './compose-mounts.ts';
 import type { Draft } from '../draft.ts';
@@ -52,6 +52,7 @@ const DEFAULTS: readonly Default[] = [
   withoutInternalPorts,
   withPortAddresses,
   withComposeMounts,
+  withOneAttempt,
 ];
 
 /** For a service of a Compose file. @param stored its spec in the cluster */

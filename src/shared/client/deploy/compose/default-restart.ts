@@ -3,7 +3,10 @@ import { isJob } from '../../../model/checks/service-checks.ts';
 import { hasComposeDefaults } from '../../../model/compose-defaults.ts';
 import {
   hasDefaultRestart,
+  isTriedOnce,
+  mayRunOnce,
   RESTART_DEFAULT_LABEL,
+  TRIED_ONCE,
 } from '../../../model/services/default-restart.ts';
 import { supervisesPartly } from '../../../model/services/container-supervision.ts';
 import { type Need, needsOf } from '../../../model/depends-on.ts';
@@ -23,6 +26,24 @@ export function withDefaultRestart(spec: ServiceSpec): ServiceSpec {
   const restarting = withRestart(spec, { condition: ON_FAILURE });
   return withServiceLabel(restarting, RESTART_DEFAULT_LABEL, 'true');
 }
+
+/** The last of the defaults, because others declare ports. */
+export const withOneAttempt = (spec: ServiceSpec): ServiceSpec =>
+  mayRunOnce(spec) ? withServiceLabel(spec, RESTART_DEFAULT_LABEL, TRIED_ONCE) : spec;
+
+const becomesTriedOnce = (spec: ServiceSpec, stored: ServiceSpec): boolean =>
+  isTriedOnce(spec.annotations) && hasDefaultRestart(stored) && !isTriedOnce(stored.annotations);
+
+/** For comparing with the stored spec, because an unchanged file keeps the restarts that version 0.8 gave it (MNG201). */
+export const withStoredRestart = (spec: ServiceSpec, stored: ServiceSpec): ServiceSpec =>
+  becomesTriedOnce(spec, stored) ? withServiceLabel(spec, RESTART_DEFAULT_LABEL, 'true') : spec;
+
+export const restartWarnings = (spec: ServiceSpec, stored: ServiceSpec): readonly string[] =>
+  becomesTriedOnce(spec, stored)
+    ? [
+        `from now on, service ${spec.annotations.name} is not restarted after a failure unless it listens on a port; set "restart: always" if it is a worker`,
+      ]
+    : [];
 
 /** Undefined for a service with Swarm's defaults, and for a scheduled job. */
 const conditionOf = (spec: ServiceSpec): RestartPolicyRestartCondition | undefined =>
@@ -44,7 +65,7 @@ function mayRestart(spec: ServiceSpec, { desired }: Draft): boolean {
 
 export const RESTART_DIFFERENCES = {
   'restarts-on-failure': {
-    text: 'a service without "restart" is restarted if it fails after its deploy',
+    text: 'a service without "restart" returns after a reboot, and a server also after a failure',
     applies: hasDefaultRestart,
     isGeneral: true,
   },

@@ -1,7 +1,7 @@
 /** Finds the services that have ended permanently without finishing their work. A deploy starts them again, as Compose does (MNG9). */
 import { hasComposeDefaults } from '../../../model/compose-defaults.ts';
 import {
-  FAILED_IN_DEPLOY_LABEL,
+  FINAL_FAILURE_LABEL,
   hasDefaultRestart,
   serverRunMs,
 } from '../../../model/services/default-restart.ts';
@@ -25,7 +25,7 @@ function hasEndedEarly(spec: ServiceSpec, tasks: readonly Task[]): boolean {
   // A drain has stopped the task, which did not finish its work either.
   if (state === TaskState.SHUTDOWN || state === TaskState.ORPHANED) return givesUp(spec);
   if (state === TaskState.FAILED)
-    return givesUp(spec) || FAILED_IN_DEPLOY_LABEL in last.annotations.labels;
+    return givesUp(spec) || FINAL_FAILURE_LABEL in last.annotations.labels;
   const ranMs = millisOf(timestamp) - millisOf(last.meta.createdAt);
   const ranLong = hasDefaultRestart(spec) && ranMs >= serverRunMs(hasHealthCheck(spec));
   return state === TaskState.COMPLETE && runsToEnd(spec) && (isServer(spec) || ranLong);

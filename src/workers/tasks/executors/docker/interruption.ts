@@ -6,6 +6,7 @@ import { FatalError, InterruptedError } from '../../../../shared/host/tasks/erro
 import { hasComposeDefaults } from '../../../../shared/model/compose-defaults.ts';
 import { taskName } from '../../../../shared/model/names.ts';
 import { OOM_KILLS } from '../../../../shared/model/nodes/oom-kills.ts';
+import { isTriedOnce } from '../../../../shared/model/services/default-restart.ts';
 import { whyRunsOnce } from '../../../../shared/model/services/run-once.ts';
 import type { Task } from '../../../../shared/wire/gen/objects.ts';
 import { RestartPolicyRestartCondition } from '../../../../shared/wire/gen/types.ts';
@@ -51,6 +52,8 @@ export class Interruption {
   readonly #name: string;
   readonly #runsOnce: boolean;
   readonly #mayFinish: boolean;
+  /** An error would be final too, so it also matters whether the container was stopped (MNG200). */
+  readonly #isTriedOnce: boolean;
   /** The container is from before a reboot, and has not run since. */
   #wasRebooted: boolean;
   /** The number of broken event streams when the container was last known to be intact. */
@@ -62,6 +65,7 @@ export class Interruption {
     this.#name = taskName(task);
     this.#runsOnce = whyRunsOnce(task) !== undefined;
     this.#mayFinish = mayFinish(task);
+    this.#isTriedOnce = isTriedOnce(task.serviceAnnotations);
     this.#wasRebooted = parts.rebootedTaskIds?.has(task.id) ?? false;
   }
 
@@ -87,12 +91,12 @@ export class Interruption {
     if (this.#runsOnce && wasStopped) await this.#parts.ping();
     if (await this.#hasEngineRestarted(StartedAt))
       throw new InterruptedError('engineRestart', ExitCode);
-    if (!this.#mayFinish || ExitCode !== 0) return;
+    if (!this.#mayFinish || (ExitCode !== 0 && !this.#isTriedOnce)) return;
     const stopping = [stopSignalOf(Config), SIGINT, SIGQUIT, SIGTERM];
     const { isKnown, signals } = await this.#parts.events.endOf(Id, StartedAt);
     if (wasStopped || signals.some((signal) => stopping.includes(signal)))
       throw new FatalError(STOPPED);
-    if (!isKnown && this.#breaks === undefined) throw new FatalError(UNSEEN);
+    if (ExitCode === 0 && !isKnown && this.#breaks === undefined) throw new FatalError(UNSEEN);
   }
 
   /** A power cut can lose or damage a container whose files were not synced yet. */

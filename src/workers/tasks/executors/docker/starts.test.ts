@@ -5,6 +5,10 @@ import { Readable } from 'node:stream';
 import { type TestContext, test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { MockEngine } from '../../../../../test/support/mock-engine.ts';
+import {
+  RESTART_DEFAULT_LABEL,
+  TRIED_ONCE,
+} from '../../../../shared/model/services/default-restart.ts';
 import { COMPOSE_DEFAULTS, DEFAULTS_LABEL } from '../../../../shared/model/compose-defaults.ts';
 import { taskName, TASK_ID_LABEL } from '../../../../shared/model/names.ts';
 import { RUN_LABEL } from '../../../../shared/model/services/runs.ts';
@@ -324,6 +328,32 @@ test('[MNG11] without "restart", exit code 0 is final only if the program has en
     emit('die');
     const waited = controller.wait(go());
     await (error === undefined ? waited : assert.rejects(waited, error));
+  }
+});
+
+test('[MNG200] an error after a stop signal is no failure of a task that is tried once', async (t) => {
+  const task = Task.create({
+    ...TASK,
+    spec: { ...TASK.spec, restart: { condition: RestartPolicyRestartCondition.ON_FAILURE } },
+    serviceAnnotations: {
+      labels: { [DEFAULTS_LABEL]: COMPOSE_DEFAULTS, [RESTART_DEFAULT_LABEL]: TRIED_ONCE },
+    },
+  });
+  for (const [signals, error] of [
+    [[], /non-zero exit/],
+    [['9'], /non-zero exit/],
+    [['15', '9'], /stopped from outside/],
+  ] as const) {
+    const { state, emit, controller } = await open(t, { task });
+    await controller.prepare(go());
+    await controller.start(go());
+    state.container = exited(137);
+    state.pastEvents = signals.map((signal) => ({
+      Action: 'kill',
+      Actor: { Attributes: { signal } },
+    }));
+    emit('die');
+    await assert.rejects(controller.wait(go()), error);
   }
 });
 

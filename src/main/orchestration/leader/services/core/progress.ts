@@ -7,7 +7,7 @@ import { supervisesFully } from '../../../../../shared/model/services/container-
 import { hasHealthCheck } from '../../../../../shared/model/readiness.ts';
 import { runOutcome, RunSlots } from '../../../../../shared/model/services/run-outcome.ts';
 import { hasEnded, isDead, isWanted } from '../../../../../shared/model/states.ts';
-import { FAILED_IN_DEPLOY_LABEL } from '../../../../../shared/model/services/default-restart.ts';
+import { FINAL_FAILURE_LABEL } from '../../../../../shared/model/services/default-restart.ts';
 import { hasStartedLate, taskCause } from '../../../../../shared/model/tasks/task-cause.ts';
 import { isServing } from '../../../../../shared/model/tasks/task-condition.ts';
 import type { Node, Service } from '../../../../../shared/wire/gen/objects.ts';
@@ -67,9 +67,9 @@ export class Progress {
     if (this.#rules.isJob && !isFresh) return;
     if (this.#isDropped(row, node)) return;
     this.#slots.add(row, isFresh);
-    // A task that failed permanently during its deploy counts as started, because Docker Compose
-    // would start its dependents too.
-    this.hasStarted ||= isFresh && row.label(FAILED_IN_DEPLOY_LABEL) !== undefined;
+    // A task that failed permanently counts as started, because Docker Compose would
+    // start its dependents too.
+    this.hasStarted ||= isFresh && row.label(FINAL_FAILURE_LABEL) !== undefined;
     if (!isWanted(row) || hasEnded(row)) return;
     this.isBusy = true;
     // Ignore the node's state here: a task that is kept on an unreachable node still gets traffic.

@@ -6,7 +6,7 @@ import type { TaskRow } from '../../../../cluster/store/view.ts';
 import type { Rules } from './rules.ts';
 import { couldNotPrepare, endedByItself, lastReportMs, mayHaveStarted, neverRan } from './tasks.ts';
 import { wasInterrupted } from '../../../../../shared/model/tasks/task-cause.ts';
-import { FAILED_IN_DEPLOY_LABEL } from '../../../../../shared/model/services/default-restart.ts';
+import { FINAL_FAILURE_LABEL } from '../../../../../shared/model/services/default-restart.ts';
 import { isRun } from '../../../../../shared/model/services/runs.ts';
 
 export const RESTART = {
@@ -95,7 +95,7 @@ export function restartOf(
   // replaced.
   const mayRunAgain = isJob ? !mayHaveStarted(newest) : isGlobal;
   if (!endedByItself(newest)) return condition === NONE && !mayRunAgain ? NOT_TWICE : AT_ONCE;
-  if (condition === NONE || newest.label(FAILED_IN_DEPLOY_LABEL) !== undefined) return NEVER;
+  if (condition === NONE || newest.label(FINAL_FAILURE_LABEL) !== undefined) return NEVER;
   if (newest.state === TaskState.COMPLETE && (isJob || condition === ON_FAILURE)) return NEVER;
   const maxAttempts = policy?.maxAttempts ?? 0;
   const windowMs = durationMs(policy?.window);
