@@ -138,7 +138,7 @@ async function openLab(failure: Failure) {
       }),
       implement('Backups', {
         ListTargets: () => ListBackupTargetsResponse.create(),
-        ListStates: () => ({ states: [] }),
+        ListStates: () => ({ states: [], heldServiceIds: [] }),
       }),
       implement('Alerts', { ListAlerts: () => ListAlertsResponse.create() }),
       implement('Dns', {

@@ -15,7 +15,7 @@ import { Undo } from '../support/undo.ts';
 import { until } from '../support/until.ts';
 
 test(
-  '[CFL10] [BAK14] cluster apply --restore and its printed commands bring back a service and its data',
+  '[CFL10] [BAK14] [BAK140] cluster apply --restore and its printed commands bring back a service and its data',
   { skip: whyNoLaptop() },
   async () => {
     using undo = new Undo();
@@ -36,6 +36,7 @@ test(
     const output = await lab.skein(`${APPLY} --yes --restore vault`, 1);
     assert.match(output, /: restored cluster \w+ as of \d{4}-/);
     assert.match(output, /skein backup restore --lost[^]*skein backup resume/);
+    assert.match(output, /start on new servers only at "skein backup resume".*\s*$/);
     // Some of them ask on a terminal.
     for (const command of commandsIn(output))
       await lab.laptop.sh('echo y | script -qec "./skein $1" /dev/null', command);

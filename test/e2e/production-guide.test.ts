@@ -156,13 +156,13 @@ async function rebuild(reader: Reader, old: readonly number[]): Promise<void> {
 
   const records = structuredClone(reader.lab.cloudflare.records);
   // The backup is older than server4, so the restored cluster does not know that DNS record.
-  const prints = /restore --lost[^]*skein dns resume[^]*skein dns adopt[^]*skein backup resume/;
+  const prints = /restore --lost[^]*skein backup resume[^]*skein dns resume[^]*skein dns adopt/;
   const commands = commandsIn(await reader.type(RESTORE, { code: 1, prints }));
   assert.deepEqual(reader.lab.cloudflare.records, records);
-  for (const line of commands.slice(0, 3)) await reader.type(line);
+  for (const line of commands.slice(0, 4)) await reader.type(line);
   // Nodes that fell silent together keep their records for a while (DNS2).
   await assertServes(reader, [5, 6, 7], old);
-  for (const line of commands.slice(3)) await reader.type(line);
+  for (const line of commands.slice(4)) await reader.type(line);
   await assertServes(reader, [5, 6, 7]);
   await reader.type(APPLY);
   await reader.type('skein backup create shop');

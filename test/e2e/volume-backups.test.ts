@@ -216,6 +216,7 @@ async function restoreEverything(vault: Vault, backup: Backup): Promise<void> {
   await shop.hosts.skein('backup', 'restore', '--lost', '--yes');
   // As in the manual. Otherwise the tasks of the old nodes are held for five minutes.
   await shop.hosts.skein('node', 'rm', 'h1', 'h2');
+  await shop.hosts.skein('backup', 'resume', '--yes');
   await assertRestored(shop, backup);
   const order = { form: 'item=after-the-fire' };
   await eventually('the shop takes an order', () => request(shop.hosts.manager, '/orders', order));

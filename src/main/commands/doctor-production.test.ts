@@ -78,6 +78,7 @@ async function openCluster(managers = 3, plugins?: readonly Plugin[]) {
       implement('Backups', {
         ListTargets: () => ListBackupTargetsResponse.create({ targets: outside.targets }),
         ListStates: () => ({
+          heldServiceIds: [],
           states: socket.store.view((view) => backupStates.all(view).map(({ value }) => value)),
         }),
       }),

@@ -11,6 +11,10 @@ import { failedReleases, wayBackAdviser } from '../../../src/main/status/problem
 import { releaseJudge } from '../../../src/main/workloads/releases/judge.ts';
 import { lock, unlock } from '../../../src/main/workloads/releases/locks.ts';
 import { begin, get, list, update } from '../../../src/main/workloads/releases/service.ts';
+import {
+  heldServiceIds,
+  releaseStack,
+} from '../../../src/main/workloads/volumes/backups/held-services.ts';
 import { listServiceData } from '../../../src/main/workloads/volumes/node-data/listing.ts';
 import { authorOf } from '../../../src/main/cluster/rpc/author.ts';
 import { encode } from '../../../src/main/cluster/rpc/calls.ts';
@@ -114,6 +118,7 @@ export class Shop {
       store: stage.store,
       env: world.env(stage.nowMs),
       hasImage: () => true,
+      releaseStack,
       reportsOf,
     };
     this.#context = context;
@@ -122,6 +127,9 @@ export class Shop {
       ...stage.leader().services,
       implement('Operations', { ListFeatures: () => ({ managers }) }),
       implement('Tokens', { GetSpecApproval: () => ({ isRestricted: false, supersededIds: [] }) }),
+      implement('Backups', {
+        ListStates: () => ({ states: [], heldServiceIds: stage.store.view(heldServiceIds) }),
+      }),
       implement('Mounts', {
         ListServiceData: () => ({ services: stage.store.view(listServiceData), guardedPaths: [] }),
       }),

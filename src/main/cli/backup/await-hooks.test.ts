@@ -24,7 +24,7 @@ test("[BAK46] a restore fails with a dependency's command, and does not wait for
   );
   const services = [
     implement('Volumes', { ListNamedVolumes: () => listed }),
-    implement('Backups', { ListStates: () => ({ states }) }),
+    implement('Backups', { ListStates: () => ({ states, heldServiceIds: [] }) }),
   ];
   await using socket = await openControlSocket({ hasVolumes: false, services });
   await socket.store.update((tx) => {

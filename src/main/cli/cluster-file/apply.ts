@@ -95,7 +95,7 @@ export class Apply {
     );
     if (restore !== undefined) {
       this.#terminal.err(
-        "Warning: the restored cluster runs the original's services and sends its alerts. " +
+        "Warning: the restored cluster sends the original's alerts. " +
           `It sends no heartbeats and accepts no restored token until you run "skein backup resume --context ${name}"\n`,
       );
     }

@@ -2,6 +2,7 @@
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import { allVolumes } from '../../../shared/client/data-notes.ts';
 import { nodeName, skeinCommand } from '../../../shared/client/diagnosis/diagnosis.ts';
+import { heldServiceIds } from '../../../shared/client/held-services.ts';
 import { completeCopiesOf } from '../../../shared/model/data/volume-moves.ts';
 import { referenceOf } from '../../../shared/model/data/volume-reference.ts';
 import { mountsInUse, titleAmong } from '../../../shared/model/data/volume-titles.ts';
@@ -61,13 +62,21 @@ async function volumeItems(
 }
 
 /** Never run for the user, so that a test cannot take production's backups or visitors (CFL10). */
-async function resumeItems({ backups, dns }: Cluster): Promise<readonly Item[]> {
-  const [ofBackups, ofDns] = await Promise.all([
+async function resumeItems(cluster: Cluster): Promise<readonly Item[]> {
+  const { backups, dns } = cluster;
+  const [ofBackups, ofDns, heldIds] = await Promise.all([
     unless(Code.UNIMPLEMENTED, backups.ListTargets({})),
     unless(Code.UNIMPLEMENTED, dns.ListProviders({})),
+    heldServiceIds(cluster),
   ]);
-  const detail = 'read-only; resume only if this cluster is to be production, never in a test';
+  const advice = 'resume only if this cluster is to be production, never in a test';
+  const detail = `read-only; ${advice}`;
   const items: Item[] = [];
+  // First, so that the services answer when visitors arrive.
+  if (heldIds.length > 0)
+    items.push(leftover('services and backups', `on hold; ${advice}`, 'backup', 'resume'));
+  else if (ofBackups?.targets.some(({ isReadOnly }) => isReadOnly) === true)
+    items.push(leftover('backups', detail, 'backup', 'resume'));
   if (ofDns?.providers.some(({ held }) => held) === true) {
     items.push(leftover('DNS records', detail, 'dns', 'resume'));
     const { hosts } = await dns.ListHosts({});
@@ -75,8 +84,6 @@ async function resumeItems({ backups, dns }: Cluster): Promise<readonly Item[]> 
     for (const { host } of hosts.filter(({ status }) => status === 'held'))
       items.push(leftover(`records of ${host}`, cause, 'dns', 'adopt', host));
   }
-  if (ofBackups?.targets.some(({ isReadOnly }) => isReadOnly) === true)
-    items.push(leftover('backups', detail, 'backup', 'resume'));
   return items;
 }
 

@@ -2,6 +2,7 @@
 import { POLL_MS } from '../../../shared/client/changes.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import { ClientError } from '../../../shared/client/errors.ts';
+import { heldServiceIds } from '../../../shared/client/held-services.ts';
 import { isGone, Outage } from '../../../shared/client/outage.ts';
 import { unlessUnanswered } from '../../../shared/client/unanswered.ts';
 import { escapeNewlines } from '../../../shared/kit/message-lines.ts';
@@ -119,8 +120,11 @@ export class VolumeWatch {
     const wasStopped = (service: Service): boolean =>
       stacks.has(stackOf(service) ?? '') &&
       service.spec.task.restart?.condition !== RestartPolicyRestartCondition.NONE;
+    const held = await resuming(this.#cluster, () => heldServiceIds(this.#cluster));
     await this.running(
-      services.filter((service) => users.includes(service) || wasStopped(service)),
+      services.filter(
+        (service) => (users.includes(service) || wasStopped(service)) && !held.includes(service.id),
+      ),
     );
   }
 

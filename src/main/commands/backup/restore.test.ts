@@ -276,7 +276,7 @@ async function restoreAnonymous(
 ): Promise<string> {
   let calls: string[] = [];
   const backups = implement('Backups', {
-    ListStates: () => ({ states: [] }),
+    ListStates: () => ({ states: [], heldServiceIds: [] }),
     ListBackups: ({ name }) =>
       ListBackupsResponse.create({ backups: listed.filter((each) => !name || each.name === name) }),
     Restore: ({ restores }) => {

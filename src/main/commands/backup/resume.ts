@@ -8,12 +8,12 @@ import { withCluster } from '../../cli/connection.ts';
 
 export class BackupResumeCommand extends ClientCommand {
   static override summary =
-    'Make this cluster the only writer of its backups, and resume its heartbeats and tokens';
+    'Make this cluster the only writer of its backups, and resume its services, heartbeats and tokens';
   static override description =
     'After "skein cluster restore" the targets are read-only, so that a copy of a cluster cannot add to or ' +
     'delete the backups of the original. This command makes them read-only for the original instead. ' +
     'Missed backups start at once. To give the targets back, run it on the original. ' +
-    'A restored cluster also sends no heartbeats until this command has run, even if it has no target. ' +
+    'A restored cluster also starts no service on a new server and sends no heartbeats until this command has run, even if it has no target. ' +
     'Its restored API tokens do not work either; the command names them and asks, because you may have removed one after the backup. ' +
     'The command also ends the problem unknown-backup: the backups that the cluster has no record of starting stay, and are restored only with --id.';
 
@@ -21,7 +21,7 @@ export class BackupResumeCommand extends ClientCommand {
 
   async run(): Promise<void> {
     const { flags } = await this.parse(BackupResumeCommand);
-    const { targets, resumedHeartbeats, hadUnknownBackups } = await withCluster(
+    const { targets, resumedHeartbeats, hadUnknownBackups, resumedServices } = await withCluster(
       flags.socket,
       async (cluster) => {
         await requireFeature(cluster, 'backup-guards');
@@ -43,6 +43,7 @@ export class BackupResumeCommand extends ClientCommand {
       this.print(
         "The unknown backups now count as another cluster's. They stay, and are restored only with --id.",
       );
+    if (resumedServices) this.print('The restored services now start.');
     if (resumedHeartbeats) this.print('Alerts that have heartbeats now send them.');
   }
 }

@@ -1,4 +1,5 @@
 /** `skein cluster apply`. */
+import { HELD_SERVICES_TEXT } from '../../../shared/client/held-services.ts';
 import { Args, Flags } from '@oclif/core';
 import { ConfigError } from '../../../shared/stack/problems.ts';
 import { OutputCommand } from '../../cli/base-commands/client-command.ts';
@@ -65,6 +66,7 @@ export class ClusterApplyCommand extends OutputCommand {
       this.print(
         `Cluster ${file.name} ${matches ? 'matches' : 'differs from'} ${args.file}.${rest}`,
       );
+      if (flags.restore !== undefined && !flags['dry-run']) this.print(HELD_SERVICES_TEXT);
       if (!matches) this.exit(ExitCode.FAILED);
     } catch (error) {
       if (!(error instanceof ConfigError)) throw error;

@@ -2,6 +2,7 @@
 import { mkdir, mkdtempDisposable } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { Args, Command, Flags } from '@oclif/core';
+import { HELD_SERVICES_TEXT } from '../../../shared/client/held-services.ts';
 import { whyOf } from '../../../shared/kit/why.ts';
 import {
   CLUSTER_FILE,
@@ -75,7 +76,7 @@ export class ClusterRestoreCommand extends Command {
     }),
     'resume-backups': Flags.boolean({
       description:
-        'Let the restored cluster write to its backup targets, send heartbeats and accept all tokens of the backup at once; only if the original is gone',
+        'Let the restored cluster start its services, write to its backup targets, send heartbeats and accept all tokens of the backup at once; only if the original is gone',
     }),
     availability: Flags.string({
       description: "Availability of the restored manager's node for tasks",
@@ -129,6 +130,8 @@ export class ClusterRestoreCommand extends Command {
       if (!resumesBackups && flags.format !== 'json') this.terminal.out(READ_ONLY_HINT);
       if (flags.format !== 'json') this.terminal.out(DNS_HINT);
       this.terminal.err(validTokensText(restored.tokens, realEnv.nowMs()));
+      if (!resumesBackups && flags.format !== 'json')
+        this.terminal.out(`\n${HELD_SERVICES_TEXT}\n`);
     } catch (error) {
       if (!(error instanceof BackupError)) throw error;
       throw new CommandError(`${args.file ?? `the backup in ${flags.from}`} ${error.message}`);
@@ -149,7 +152,7 @@ Once the nodes that should run the tasks have joined, restore the volumes with:
 
     skein backup restore --lost
 
-Then deploy each stack again, because the backup lacks any later deploy.
+Unless this is a drill, then deploy each stack again, because the backup lacks any later deploy.
 `;
 
 const READ_ONLY_HINT = `

@@ -15,6 +15,7 @@ import type {
 import { NodeSpecAvailability, type ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import { authorOf } from '../../cluster/rpc/author.ts';
 import type { Handlers } from '../../cluster/rpc/service.ts';
+import { releaseService } from '../../workloads/volumes/backups/held-services.ts';
 import { setUnlockKey } from './clusters.ts';
 import type { ControlContext } from './context.ts';
 import { getRebalancePlan, moveTask } from './rebalance.ts';
@@ -34,9 +35,9 @@ export function operatorHandlers(context: ControlContext): Handlers<'Operator'> 
   return {
     ScaleService: ({ serviceId, replicas }) =>
       changeService(context, serviceId, (spec) => specAfterScale(spec, replicas)),
-    RestartService: ({ serviceId }) => changeService(context, serviceId, specAfterRestart),
+    RestartService: ({ serviceId }) => startService(context, serviceId, specAfterRestart),
     StopService: ({ serviceId }) => changeService(context, serviceId, stoppedSpec),
-    StartService: ({ serviceId }) => changeService(context, serviceId, specAfterStart),
+    StartService: ({ serviceId }) => startService(context, serviceId, specAfterStart),
     RollbackService: ({ serviceId, failed }, caller, call) => {
       const author = authorOf(caller, call);
       return changeService(context, serviceId, (spec) => spec, {
@@ -69,6 +70,17 @@ async function changeService(
   }
   const request = { serviceId, serviceVersion: stored.meta.version, spec, rollback };
   return { service: await updateService(context, request, options), changed: true };
+}
+
+/** Also ends a restored cluster's hold (BAK140). That comes second, or a restart would start the earlier tasks too. */
+async function startService(
+  context: ControlContext,
+  serviceId: string,
+  change: (spec: ServiceSpec) => ServiceSpec,
+): Promise<ServiceActionResponse> {
+  const { service, changed } = await changeService(context, serviceId, change);
+  const wasHeld = await context.store.update((tx) => releaseService(tx, service));
+  return { service, changed: changed || wasHeld };
 }
 
 function setAvailability(

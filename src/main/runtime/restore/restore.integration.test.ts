@@ -19,6 +19,7 @@ import { Webhook } from '../../../../test/support/webhook.ts';
 import type { Cluster } from '../../../shared/wire/gen/objects.ts';
 import { BackupHeader } from '../../../shared/wire/gen/operations.ts';
 import { NodeSpecAvailability } from '../../../shared/wire/gen/specs.ts';
+import { TaskState } from '../../../shared/wire/gen/types.ts';
 import {
   VolumeMode,
   VolumeRecord,
@@ -65,6 +66,9 @@ const startIn = (stateDir: string): Promise<Node> =>
 
 const clusterOf = ({ manager }: Node): Cluster =>
   manager?.store.view((view) => [...view.clusters.all()][0]) ?? assert.fail();
+
+const desiredIn = async (channel: Channel): Promise<TaskState[]> =>
+  (await channel.service('Control').ListTasks({})).tasks.map((each) => each.desiredState);
 
 describe('restore', () => {
   let directory: string;
@@ -136,6 +140,7 @@ describe('restore', () => {
       targets: [],
       resumedHeartbeats: true,
       hadUnknownBackups: false,
+      resumedServices: false,
     });
     await until('a heartbeat arrives', WAIT_MS, () =>
       monitor.received.some(({ body }) => body.includes('"heartbeat"')),
@@ -243,6 +248,35 @@ describe('restore', () => {
     assert.deepEqual([keys(), store.view((view) => allTokens(view, 'session'))], [[], []]);
     await resume('--yes');
     assert.deepEqual(keys(), ['ana']);
+  });
+
+  test('[BAK140] it holds the services, also a task that was waiting for a node, and says so last', async (t) => {
+    const node = await startIn(scratch('busy'));
+    t.after(() => node.stop());
+    using original = new Channel({ to: 'socket', path: `${scratch('busy')}.sock` });
+    const task = { runtime: { case: 'container', value: { image: 'billing' } } } as const;
+    const mode = { case: 'replicated', value: { replicas: 1n } } as const;
+    const spec = { annotations: { name: 'billing' }, task, mode };
+    const { service } = await original.service('Control').CreateService({ spec });
+    await until('its task waits', WAIT_MS, async () => (await desiredIn(original)).length > 0);
+    await writeFrom(original.service('Operations').Backup({}), scratch('busy.backup'));
+    const config = await Config.load(join(import.meta.dirname, '../../../..'));
+    const words = [scratch('busy.backup'), '--state-dir', scratch('held')];
+    const terminal = new FakeTerminal();
+    await Object.assign(new ClusterRestoreCommand(words, config), { terminal }).run();
+    assert.match(terminal.stdout, /start on new servers only at "skein backup resume".*\n$/);
+
+    const restored = await startIn(scratch('held'));
+    t.after(() => restored.stop());
+    await restored.ready;
+    using channel = new Channel({ to: 'socket', path: `${scratch('held')}.sock` });
+    const backups = channel.service('Backups');
+    assert.deepEqual((await backups.ListStates({})).heldServiceIds, [service?.id]);
+    assert.deepEqual(await desiredIn(channel), [TaskState.READY]);
+    assert.equal((await backups.Resume({})).resumedServices, true);
+    await until('the task may start', WAIT_MS, async () =>
+      (await desiredIn(channel)).includes(TaskState.RUNNING),
+    );
   });
 
   test('[BAK5] a directory that holds anything is left alone, an empty one is taken', async () => {

@@ -8,6 +8,7 @@ import { chmod, mkdir, mkdtemp, readdir, rename, rm } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { syncDirectory } from '../../../shared/host/files.ts';
 import type { Env } from '../../../shared/kit/env.ts';
+import { isLive } from '../../../shared/model/states.ts';
 import { durationMs } from '../../../shared/model/time.ts';
 import { Cluster } from '../../../shared/wire/gen/objects.ts';
 import type { BackupHeader } from '../../../shared/wire/gen/operations.ts';
@@ -15,6 +16,7 @@ import { RaftMember } from '../../../shared/wire/gen/raft.ts';
 import { Entry } from '../../../shared/wire/gen/raftpb.ts';
 import type { NodeSpecAvailability } from '../../../shared/wire/gen/specs.ts';
 import type { ApiToken } from '../../../shared/wire/gen/tokens.ts';
+import { TaskState } from '../../../shared/wire/gen/types.ts';
 import { WireError } from '../../../shared/wire/runtime.ts';
 import { CertificateError, certificateRequest, newKey } from '../../base/x509/certificates.ts';
 import { KeyFiles } from '../../cluster/ca/key-files.ts';
@@ -33,10 +35,11 @@ import { Role } from '../../cluster/rpc/authorise.ts';
 import { readStore } from '../../cluster/store/entry-codec.ts';
 import { entriesAfter, loneEntry } from '../../cluster/store/lone-entry.ts';
 import type { Transaction } from '../../cluster/store/transaction.ts';
-import type { Kind } from '../../cluster/store/view.ts';
+import type { Kind, View } from '../../cluster/store/view.ts';
 import { volumeRecords } from '../../workloads/volumes/stored.ts';
 import { markUnconfirmed } from '../../workloads/volumes/unconfirmed.ts';
 import type { BackupFile } from '../../cluster/backup/backup-file.ts';
+import { heldServicesOf, releaseAll } from '../../workloads/volumes/backups/held-services.ts';
 import { holdBackups, resumeBackups } from '../../workloads/volumes/backups/hold.ts';
 import { BackupError } from '../../cluster/backup/records.ts';
 import { dnsProviders, holdProviders } from '../../network/dns/stored.ts';
@@ -57,7 +60,7 @@ export type RestoreOptions = {
   readonly availability: NodeSpecAvailability;
   /** The root CA key, if the cluster uses an external CA. It signs the manager's certificate, and is not stored. */
   readonly rootKeyPem?: string | undefined;
-  /** The cluster may write to its backup targets at once, and its tokens work. */
+  /** The cluster may write to its backup targets at once, its tokens work, and its services start. */
   readonly resumesBackups?: boolean;
   readonly env: Env;
 };
@@ -205,9 +208,12 @@ async function makeLog(
   const confState = toConfState([raftId]);
   const metadata = { index, term: lastTerm, confState };
   const tokens: ApiToken[] = [];
+  let services: ReturnType<typeof heldServicesOf> | undefined;
   const held = await entriesAfter(file.pieces(), index + 1, env, (view) => {
+    services = heldServicesOf(view);
     tokens.push(...allTokens(view));
     return [
+      releaseAll,
       // A browser may have signed out since the backup.
       ...[...allTokens(view, 'session'), ...allTokens(view, 'code')].map(
         ({ id }) =>
@@ -222,18 +228,18 @@ async function makeLog(
       ...(dnsProviders.all(view).some(({ provider }) => !provider.held)
         ? [(tx: Transaction) => void holdProviders(tx, env.newId, true)]
         : []),
-      ...(resumesBackups === true ? [(tx: Transaction) => resumeBackups(tx, env)] : []),
+      ...(resumesBackups === true
+        ? [(tx: Transaction) => resumeBackups(tx, env)]
+        : unplacedTasks(view).map(
+            (id) => (tx: Transaction) => tx.tasks.patch(id, { desiredState: TaskState.READY }),
+          )),
     ];
   });
   const lastIndex = index + held.length + 1;
   const data = await loneEntry(lastIndex, env, (tx) => {
     tx.nodes.create(newNode({ identity, availability }));
     if (resumesBackups !== true)
-      holdBackups(
-        tx,
-        env.newId(),
-        tokens.map(({ id }) => id),
-      );
+      holdBackups(tx, env.newId(), { ...services, tokenIds: tokens.map(({ id }) => id) });
   });
   const raftDirectory = join(directory, 'raft');
   await mkdir(raftDirectory, { mode: 0o700 });
@@ -259,6 +265,13 @@ async function makeLog(
   await log.saveMember(self);
   return tokens.map((token) => ({ ...token, isHeld: resumesBackups !== true }));
 }
+
+/** The IDs of the tasks that would start as soon as they have a node, without passing the hold (BAK140). */
+const unplacedTasks = (view: View): string[] =>
+  [...view.services.all()]
+    .flatMap(({ id }) => view.tasks.byService(id))
+    .filter((row) => row.nodeId === '' && isLive(row) && row.desiredState > TaskState.READY)
+    .map(({ id }) => id);
 
 /** The raft IDs of all former members, which must not be reused. */
 const idsBefore = ({ members, removedMembers }: BackupHeader): ReadonlySet<bigint> =>

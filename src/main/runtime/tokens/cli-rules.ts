@@ -112,10 +112,11 @@ export const CLI_RULES: ReadonlyMap<string, StackRule> = new Map([
         guardedPaths: [],
       })),
   }),
-  // Only what a deploy needs to wait for `after_restore` (BAK62).
+  // Only what a deploy needs to wait for `after_restore` (BAK62), and to start a restored stack (BAK140).
   rule(Backups.ListStates, {
-    response: ({ states }, scope) =>
+    response: ({ states, heldServiceIds }, scope) =>
       withOwnership(scope, (own) => ({
+        heldServiceIds: heldServiceIds.filter((id) => own.hasService(id)),
         states: states
           .filter(({ name }) => own.hasVolume(name))
           .map(({ recordId, hookOperationId, hookError }) =>

@@ -51,7 +51,7 @@ test('[TOK90] a restored token works only after the hold, and the hold of an old
   const { call, store, token } = await gateFor('admin', {});
   await store.update((tx) => holdBackups(tx, 'older'));
   await call(SERVICES.Operations.Status);
-  await store.update((tx) => holdBackups(tx, 'hold', [token.id]));
+  await store.update((tx) => holdBackups(tx, 'hold', { tokenIds: [token.id] }));
   await assert.rejects(call(SERVICES.Operations.Status), /only after "skein backup resume"/);
   await store.update((tx) => resumeBackups(tx, realEnv));
   await call(SERVICES.Operations.Status);

@@ -1,12 +1,18 @@
-/** Why a restore lets no task of a service start: its stack is halted (BAK41), or waits for `after_restore` (BAK46). */
+/**
+ * Why a restore lets no task of a service start: its stack is halted (BAK41), waits for `after_restore` (BAK46), or
+ * came with a restored cluster (BAK140).
+ */
+import { isJob } from '../../../shared/model/checks/service-checks.ts';
 import { withDependencies } from '../../../shared/model/depends-on.ts';
+import { isDirty } from '../../../shared/model/services/dirty.ts';
 import { isRun } from '../../../shared/model/services/runs.ts';
 import { CAUSE_WORDS } from '../../../shared/model/tasks/task-cause.ts';
 import { stackOf } from '../../../shared/stack/labels.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
-import type { View } from '../../cluster/store/view.ts';
+import type { TaskRow, View } from '../../cluster/store/view.ts';
 import { hookServiceOf } from './backup-hooks.ts';
 import { awaitsAfterRestore, backupStateOf } from './backup-state.ts';
+import { hasHold, isRestoredVersion, isSpecHeld, isSurvivorOf } from './backups/held-services.ts';
 import type { Volume } from './moves/groups.ts';
 import { haltingVolumeOf, owningStackOf, restoredVolumes } from './moves/stack-halt.ts';
 import { settingsOf, volumeRecords } from './stored.ts';
@@ -47,7 +53,7 @@ function openHooksOf(view: View, stack: string): readonly Hook[] {
       // A volume that a restore has created has no stack until a task is placed.
       if (
         service === undefined ||
-        (owningStackOf(view, volume.value) || stackOf(service)) !== stack
+        (owningStackOf(view, volume.value) || (stackOf(service) ?? '')) !== stack
       )
         return [];
       return { volume, service, needed: withDependencies([service], all) };
@@ -68,7 +74,25 @@ function awaitedHookOf(view: View, own: Service): Hook | undefined {
 }
 
 export const isHeldByRestore = (view: View, service: Service): boolean =>
-  (haltingVolumeOf(view, service) ?? awaitedHookOf(view, service)) !== undefined;
+  (haltingVolumeOf(view, service) ?? awaitedHookOf(view, service)) !== undefined ||
+  hasHold(view, service.id);
+
+/** The error of a task that a restored cluster does not start; undefined if it may. An `after_restore` command needs its service. */
+export function resumeWaitText(view: View, service: Service, row: TaskRow): string | undefined {
+  if (!hasHold(view, service.id) || isSurvivorOf(view, service.id, row.nodeId)) return undefined;
+  const isReplaced =
+    isRestoredVersion(view, service.id, row.specVersion) &&
+    isDirty(service, row, view.nodes.get(row.nodeId));
+  if (!isSpecHeld(view, service) && !isReplaced) return undefined;
+  const hooks = openHooksOf(view, stackOf(service) ?? '');
+  if (hooks.some(({ needed }) => needed.values().some(({ id }) => id === service.id)))
+    return undefined;
+  const verb = isJob(service.spec) ? 'restart' : 'start';
+  return (
+    `${CAUSE_WORDS.resume}, because this cluster was restored from a backup and the original may still run. ` +
+    `To start only this service, run "skein service ${verb} ${service.spec.annotations.name}"`
+  );
+}
 
 /** The error of a task that waits for an `after_restore` command; undefined if the service's tasks do not. */
 export function hookWaitText(view: View, service: Service): string | undefined {

@@ -192,6 +192,8 @@ export type Plan = {
   readonly warnings?: readonly string[];
   /** Such as where new bind mounts find their directories. Absent if there is nothing to say. */
   readonly notes?: readonly string[];
+  /** Present if the deploy lets a restored cluster start the stack, even if it has no step. */
+  readonly startsRestored?: true;
   /** Absent if there are none. */
   readonly differences?: readonly ComposeDifference[];
   /** The warnings about which a user should be asked first. Absent if there are none. */

@@ -193,9 +193,11 @@ export type BackupHold = {
   readonly ownTargetIds: readonly string[];
   readonly stopsHeartbeats: boolean;
   readonly tokenIds: readonly string[];
+  readonly services: readonly HeldService[];
+  readonly nodeIds: readonly string[];
 };
 
-const KNOWN_BackupHold: ReadonlySet<number> = new Set([1, 2, 3]);
+const KNOWN_BackupHold: ReadonlySet<number> = new Set([1, 2, 3, 4, 5]);
 export const BackupHold: Codec<BackupHold> = {
   name: 'skein.v1.BackupHold',
   create(init: Init<BackupHold> = {}): BackupHold {
@@ -203,11 +205,24 @@ export const BackupHold: Codec<BackupHold> = {
       ownTargetIds: [...(init.ownTargetIds ?? [])],
       stopsHeartbeats: init.stopsHeartbeats ?? false,
       tokenIds: [...(init.tokenIds ?? [])],
+      services: (init.services ?? []).map((v) => HeldService.create(v)),
+      nodeIds: [...(init.nodeIds ?? [])],
     };
   },
   encode: (message) => encodeWith(BackupHold.write, message),
   decode: (bytes) => decodeWith('skein.v1.BackupHold', BackupHold.read, bytes),
   write(w: Writer, m: BackupHold): void {
+    let mark = 0;
+    for (let i = m.nodeIds.length - 1; i >= 0; i -= 1) {
+      w.string(m.nodeIds[i]!);
+      w.varint(42);
+    }
+    for (let i = m.services.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      HeldService.write(w, m.services[i]!);
+      w.close(mark);
+      w.varint(34);
+    }
     for (let i = m.tokenIds.length - 1; i >= 0; i -= 1) {
       w.string(m.tokenIds[i]!);
       w.varint(26);
@@ -222,9 +237,12 @@ export const BackupHold: Codec<BackupHold> = {
     }
   },
   read(r: Reader, end: number): BackupHold {
+    let inner = 0;
     const _ownTargetIds: string[] = [];
     let _stopsHeartbeats: boolean = false;
     const _tokenIds: string[] = [];
+    const _services: HeldService[] = [];
+    const _nodeIds: string[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -237,6 +255,13 @@ export const BackupHold: Codec<BackupHold> = {
         case 26:
           _tokenIds.push(r.string());
           break;
+        case 34:
+          _services.push(HeldService.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
+        case 42:
+          _nodeIds.push(r.string());
+          break;
         default:
           r.skip(tag, KNOWN_BackupHold);
       }
@@ -245,6 +270,68 @@ export const BackupHold: Codec<BackupHold> = {
       ownTargetIds: _ownTargetIds,
       stopsHeartbeats: _stopsHeartbeats,
       tokenIds: _tokenIds,
+      services: _services,
+      nodeIds: _nodeIds,
+    };
+  },
+};
+
+export type HeldService = {
+  readonly id: string;
+  readonly isReplaced: boolean;
+  readonly specVersion: number;
+};
+
+const KNOWN_HeldService: ReadonlySet<number> = new Set([1, 2, 3]);
+export const HeldService: Codec<HeldService> = {
+  name: 'skein.v1.HeldService',
+  create(init: Init<HeldService> = {}): HeldService {
+    return {
+      id: init.id ?? '',
+      isReplaced: init.isReplaced ?? false,
+      specVersion: init.specVersion ?? 0,
+    };
+  },
+  encode: (message) => encodeWith(HeldService.write, message),
+  decode: (bytes) => decodeWith('skein.v1.HeldService', HeldService.read, bytes),
+  write(w: Writer, m: HeldService): void {
+    if (m.specVersion !== 0) {
+      w.varint(m.specVersion);
+      w.varint(24);
+    }
+    if (m.isReplaced !== false) {
+      w.bool(m.isReplaced);
+      w.varint(16);
+    }
+    if (m.id !== '') {
+      w.string(m.id);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): HeldService {
+    let _id: string = '';
+    let _isReplaced: boolean = false;
+    let _specVersion: number = 0;
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _id = r.string();
+          break;
+        case 16:
+          _isReplaced = r.bool();
+          break;
+        case 24:
+          _specVersion = r.varint();
+          break;
+        default:
+          r.skip(tag, KNOWN_HeldService);
+      }
+    }
+    return {
+      id: _id,
+      isReplaced: _isReplaced,
+      specVersion: _specVersion,
     };
   },
 };
@@ -3126,14 +3213,16 @@ export const ListBackupStatesRequest: Codec<ListBackupStatesRequest> = {
 
 export type ListBackupStatesResponse = {
   readonly states: readonly VolumeBackupState[];
+  readonly heldServiceIds: readonly string[];
 };
 
-const KNOWN_ListBackupStatesResponse: ReadonlySet<number> = new Set([1]);
+const KNOWN_ListBackupStatesResponse: ReadonlySet<number> = new Set([1, 2]);
 export const ListBackupStatesResponse: Codec<ListBackupStatesResponse> = {
   name: 'skein.v1.ListBackupStatesResponse',
   create(init: Init<ListBackupStatesResponse> = {}): ListBackupStatesResponse {
     return {
       states: (init.states ?? []).map((v) => VolumeBackupState.create(v)),
+      heldServiceIds: [...(init.heldServiceIds ?? [])],
     };
   },
   encode: (message) => encodeWith(ListBackupStatesResponse.write, message),
@@ -3141,6 +3230,10 @@ export const ListBackupStatesResponse: Codec<ListBackupStatesResponse> = {
     decodeWith('skein.v1.ListBackupStatesResponse', ListBackupStatesResponse.read, bytes),
   write(w: Writer, m: ListBackupStatesResponse): void {
     let mark = 0;
+    for (let i = m.heldServiceIds.length - 1; i >= 0; i -= 1) {
+      w.string(m.heldServiceIds[i]!);
+      w.varint(18);
+    }
     for (let i = m.states.length - 1; i >= 0; i -= 1) {
       mark = w.length;
       VolumeBackupState.write(w, m.states[i]!);
@@ -3151,6 +3244,7 @@ export const ListBackupStatesResponse: Codec<ListBackupStatesResponse> = {
   read(r: Reader, end: number): ListBackupStatesResponse {
     let inner = 0;
     const _states: VolumeBackupState[] = [];
+    const _heldServiceIds: string[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -3158,12 +3252,16 @@ export const ListBackupStatesResponse: Codec<ListBackupStatesResponse> = {
           _states.push(VolumeBackupState.read(r, (inner = r.nested(end))));
           r.leave(inner);
           break;
+        case 18:
+          _heldServiceIds.push(r.string());
+          break;
         default:
           r.skip(tag, KNOWN_ListBackupStatesResponse);
       }
     }
     return {
       states: _states,
+      heldServiceIds: _heldServiceIds,
     };
   },
 };
@@ -3195,9 +3293,10 @@ export type ResumeBackupsResponse = {
   readonly targets: readonly string[];
   readonly resumedHeartbeats: boolean;
   readonly hadUnknownBackups: boolean;
+  readonly resumedServices: boolean;
 };
 
-const KNOWN_ResumeBackupsResponse: ReadonlySet<number> = new Set([1, 2, 3]);
+const KNOWN_ResumeBackupsResponse: ReadonlySet<number> = new Set([1, 2, 3, 4]);
 export const ResumeBackupsResponse: Codec<ResumeBackupsResponse> = {
   name: 'skein.v1.ResumeBackupsResponse',
   create(init: Init<ResumeBackupsResponse> = {}): ResumeBackupsResponse {
@@ -3205,12 +3304,17 @@ export const ResumeBackupsResponse: Codec<ResumeBackupsResponse> = {
       targets: [...(init.targets ?? [])],
       resumedHeartbeats: init.resumedHeartbeats ?? false,
       hadUnknownBackups: init.hadUnknownBackups ?? false,
+      resumedServices: init.resumedServices ?? false,
     };
   },
   encode: (message) => encodeWith(ResumeBackupsResponse.write, message),
   decode: (bytes) =>
     decodeWith('skein.v1.ResumeBackupsResponse', ResumeBackupsResponse.read, bytes),
   write(w: Writer, m: ResumeBackupsResponse): void {
+    if (m.resumedServices !== false) {
+      w.bool(m.resumedServices);
+      w.varint(32);
+    }
     if (m.hadUnknownBackups !== false) {
       w.bool(m.hadUnknownBackups);
       w.varint(24);
@@ -3228,6 +3332,7 @@ export const ResumeBackupsResponse: Codec<ResumeBackupsResponse> = {
     const _targets: string[] = [];
     let _resumedHeartbeats: boolean = false;
     let _hadUnknownBackups: boolean = false;
+    let _resumedServices: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -3240,6 +3345,9 @@ export const ResumeBackupsResponse: Codec<ResumeBackupsResponse> = {
         case 24:
           _hadUnknownBackups = r.bool();
           break;
+        case 32:
+          _resumedServices = r.bool();
+          break;
         default:
           r.skip(tag, KNOWN_ResumeBackupsResponse);
       }
@@ -3248,6 +3356,7 @@ export const ResumeBackupsResponse: Codec<ResumeBackupsResponse> = {
       targets: _targets,
       resumedHeartbeats: _resumedHeartbeats,
       hadUnknownBackups: _hadUnknownBackups,
+      resumedServices: _resumedServices,
     };
   },
 };

@@ -1592,6 +1592,13 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['own_target_ids', 'ownTargetIds', 1, 'string', 'repeated'],
     ['stops_heartbeats', 'stopsHeartbeats', 2, 'bool', 'optional'],
     ['token_ids', 'tokenIds', 3, 'string', 'repeated'],
+    ['services', 'services', 4, 'skein.v1.HeldService', 'repeated'],
+    ['node_ids', 'nodeIds', 5, 'string', 'repeated'],
+  ],
+  'skein.v1.HeldService': [
+    ['id', 'id', 1, 'string', 'optional'],
+    ['is_replaced', 'isReplaced', 2, 'bool', 'optional'],
+    ['spec_version', 'specVersion', 3, 'uint64', 'optional'],
   ],
   'skein.v1.BackupClaim': [
     ['number', 'number', 1, 'uint32', 'optional'],
@@ -1812,12 +1819,14 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
   'skein.v1.ListBackupStatesRequest': [],
   'skein.v1.ListBackupStatesResponse': [
     ['states', 'states', 1, 'skein.v1.VolumeBackupState', 'repeated'],
+    ['held_service_ids', 'heldServiceIds', 2, 'string', 'repeated'],
   ],
   'skein.v1.ResumeBackupsRequest': [],
   'skein.v1.ResumeBackupsResponse': [
     ['targets', 'targets', 1, 'string', 'repeated'],
     ['resumed_heartbeats', 'resumedHeartbeats', 2, 'bool', 'optional'],
     ['had_unknown_backups', 'hadUnknownBackups', 3, 'bool', 'optional'],
+    ['resumed_services', 'resumedServices', 4, 'bool', 'optional'],
   ],
   'skein.v1.FinishRestoreRequest': [
     ['record_id', 'recordId', 1, 'string', 'optional'],

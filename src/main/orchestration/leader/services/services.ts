@@ -49,6 +49,7 @@ import { hasComposeDefaults } from '../../../../shared/model/compose-defaults.ts
 import { hasEnded, isDead, isWanted } from '../../../../shared/model/states.ts';
 import { isHeldByRestore } from '../../../workloads/volumes/restore-hold.ts';
 import { isVolumeLost } from '../../../workloads/volumes/moves/wishes.ts';
+import { hasHold } from '../../../workloads/volumes/backups/held-services.ts';
 import { backupStateOf } from '../../../workloads/volumes/backup-state.ts';
 
 /** How many tasks of a deleted service are marked for removal in one write. */
@@ -151,8 +152,13 @@ export class Services implements Controller {
     return this.#leading.store.head((view) => isHeldByRestore(view, service));
   }
 
+  #mayAwaitResume({ state, desiredState, serviceId }: TaskRow): boolean {
+    if (state !== TaskState.READY || desiredState !== TaskState.READY) return false;
+    return this.#leading.store.head((view) => hasHold(view, serviceId));
+  }
+
   #onProgress(row: TaskRow, old: TaskRow, enqueue: Enqueue): void {
-    if (this.#isStackHalted(row)) this.#enqueueSlot(row, enqueue);
+    if (this.#isStackHalted(row) || this.#mayAwaitResume(row)) this.#enqueueSlot(row, enqueue);
     this.#waits.onTask(row, old, enqueue);
     this.#slots.probeSlots.onTask(row, old, enqueue);
     if (this.#waits.needsReason(row) || awaitsStartGate(row, old)) this.#enqueueSlot(row, enqueue);

@@ -10,6 +10,7 @@ import { hasEnded, isKept, isWanted } from '../../../../shared/model/states.ts';
 import type { Service, Task } from '../../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
 import type { TaskRow, View } from '../../../cluster/store/view.ts';
+import { hasHold, isSurvivorOf } from '../../../workloads/volumes/backups/held-services.ts';
 import { rowsOf } from '../rows.ts';
 import { lastReportMs, newestFirst } from '../services/core/tasks.ts';
 import { hasStarted } from './evidence.ts';
@@ -52,9 +53,16 @@ function restartedBy(view: View, row: TaskRow): readonly TaskRow[] {
   return end === -1 ? runs : runs.slice(0, end);
 }
 
-/** The node that has the files for a task that waits for a node. */
+/** In a restored cluster, the slot's last node if the task may start there, as it may on no new one (BAK142). */
+function survivorOf(view: View, { serviceId, slot }: TaskRow): string | undefined {
+  if (!hasHold(view, serviceId)) return undefined;
+  const rows = newestFirst(rowsOf(view, serviceId, slot));
+  return rows.find(({ nodeId }) => isSurvivorOf(view, serviceId, nodeId))?.nodeId;
+}
+
+/** The node that has the files for a task that waits for a node, or that has run its slot before a cluster restore. */
 export const restartNodeOf = (view: View, row: TaskRow): string | undefined =>
-  row.nodeId === '' ? restartedBy(view, row)[0]?.nodeId : undefined;
+  row.nodeId === '' ? (restartedBy(view, row)[0]?.nodeId ?? survivorOf(view, row)) : undefined;
 
 /** The task as its node gets it. Both `task` and the result are undefined where that is the stored task. */
 export function withRestartLabel(

@@ -6,6 +6,7 @@ import type { TermStore } from '../../../cluster/store/term-store.ts';
 import { backupStates } from '../backup-state.ts';
 import type { BackupsContext } from './context.ts';
 import { backupsController } from './controller.ts';
+import { heldServiceIds } from './held-services.ts';
 import type { BackupLeader } from './service.ts';
 import type { KeyedQueue } from './term.ts';
 
@@ -32,6 +33,7 @@ export class Backups {
       states: this.#term()
         .view((view) => backupStates.all(view))
         .map(({ value }) => value),
+      heldServiceIds: this.#term().view(heldServiceIds),
     }),
     Check: async (request, _, { signal }) => (await this.#load()).check(request, signal),
     GetKeys: async (request, _, { signal }) => (await this.#load()).keys(request, signal),

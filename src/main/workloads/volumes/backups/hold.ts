@@ -12,6 +12,7 @@ import {
   BackupHold,
   BackupWriter,
 } from '../../../../shared/wire/gen/backups.ts';
+import type { Init } from '../../../../shared/wire/runtime.ts';
 import { SecretKind } from '../../../cluster/store/secret-kind.ts';
 import type { Transaction } from '../../../cluster/store/transaction.ts';
 import type { View } from '../../../cluster/store/view.ts';
@@ -28,7 +29,7 @@ import { allTargets, existingTarget, type Target } from './stored.ts';
 
 const NAME_PREFIX = 'com.skein.backup-hold/';
 const WRITER_NAME = 'com.skein.backup-writer/';
-const holds = new SecretKind(NAME_PREFIX, BackupHold);
+export const holds = new SecretKind(NAME_PREFIX, BackupHold);
 const writers = new SecretKind(WRITER_NAME, BackupWriter);
 /** By target ID. */
 const knownClaims = new SecretKind('com.skein.backup-claims/', BackupClaims);
@@ -40,8 +41,8 @@ export const READ_ONLY_CAUSE =
   'If the original is gone, run "skein backup resume"';
 
 /** An internal secret with a new name, because `cluster restore` writes it without seeing the restored objects. */
-export const holdBackups = (tx: Transaction, id: string, tokenIds: readonly string[] = []): void =>
-  tx.secrets.create(holds.secretOf(id, BackupHold.create({ stopsHeartbeats: true, tokenIds }), id));
+export const holdBackups = (tx: Transaction, id: string, held: Init<BackupHold> = {}): void =>
+  tx.secrets.create(holds.secretOf(id, BackupHold.create({ ...held, stopsHeartbeats: true }), id));
 
 export const isHeld = (view: View): boolean => holds.all(view).length > 0;
 

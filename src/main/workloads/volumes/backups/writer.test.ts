@@ -71,12 +71,16 @@ test('[BAK70] [BAK71] the cluster that has resumed last is the only writer, and 
   await assert.rejects(vault.backUp('b', b), /was restored from a backup/);
   assert.deepEqual(
     [await resume(a, signal), vault.claims],
-    [{ targets: [], resumedHeartbeats: false, hadUnknownBackups: false }, []],
+    [
+      { targets: [], resumedHeartbeats: false, hadUnknownBackups: false, resumedServices: false },
+      [],
+    ],
   );
   assert.deepEqual(await resume(b, signal), {
     targets: ['vault'],
     resumedHeartbeats: true,
     hadUnknownBackups: false,
+    resumedServices: false,
   });
   await vault.backUp('b', b);
   const c = await vault.cluster('restored');

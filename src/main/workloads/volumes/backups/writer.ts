@@ -4,6 +4,7 @@ import { withTargetRemedy } from '../../../../shared/restic/output.ts';
 import { failedPrecondition } from '../../../../shared/rpc/refusals.ts';
 import type { ResumeBackupsResponse } from '../../../../shared/wire/gen/backups.ts';
 import { claimName, nextNumber, parseClaims } from './core/claims.ts';
+import { heldServiceIds } from './held-services.ts';
 import {
   areHeartbeatsHeld,
   claimsOf,
@@ -82,6 +83,7 @@ export async function resume(term: Term, signal: AbortSignal): Promise<ResumeBac
   const { store, env } = term;
   const resumed = new Set(store.view(readOnlyTargets));
   const resumedHeartbeats = store.view(areHeartbeatsHeld);
+  const resumedServices = store.view(heldServiceIds).length > 0;
   const hadUnknownBackups = store.view(undecidedBackups).length > 0;
   await store.update((tx) => {
     decide(tx);
@@ -97,7 +99,12 @@ export async function resume(term: Term, signal: AbortSignal): Promise<ResumeBac
     }
   }
   if (errors.length === 0)
-    return { targets: [...resumed].toSorted(), resumedHeartbeats, hadUnknownBackups };
+    return {
+      targets: [...resumed].toSorted(),
+      resumedHeartbeats,
+      hadUnknownBackups,
+      resumedServices,
+    };
   throw failedPrecondition(
     `${errors.join('. ')}. Then repeat "skein backup resume". Any other targets are resumed`,
   );

@@ -127,6 +127,13 @@ function finished(
   const notes = found.filter(({ code, severity }) => code === 'bind-source' && severity === 'note');
   warnings.push(...warningsAmong(found.filter((each) => !notes.includes(each))).map(warningText));
   draft.notes.push(...notes.map(({ text }) => text));
+  const held = draft
+    .owned(draft.current.services)
+    .filter(({ id }) => draft.current.held?.includes(id));
+  if (held.length > 0)
+    draft.notes.push(
+      `this cluster was restored from a backup, and the deploy lets these services start: ${held.map(nameOf).toSorted().join(', ')}`,
+    );
   const dangers = found.flatMap(({ dangerous, code, service, text }) =>
     dangerous ? { code, service, text } : [],
   );
@@ -146,6 +153,7 @@ function finished(
         ...(databases.length > 0 && { databases }),
         ...(warnings.length > 0 && { warnings }),
         ...(draft.notes.length > 0 && { notes: draft.notes }),
+        ...(held.length > 0 && { startsRestored: true }),
         ...(differences.length > 0 && { differences }),
         ...(dangers.length > 0 && { dangers }),
       };
