@@ -5,7 +5,9 @@ import {
   keepsReplicasApart,
   replicasShare,
 } from '../../model/data/data-sharing.ts';
-import { dataText, type DataUse, isOnNode, isSameData, isWithin } from '../../model/data/data.ts';
+import { dataText, type DataUse, isOnNode, isSameData, isWithin, possibleSpecData } from '../../model/data/data.ts';
+import { connectsServices } from '../../model/data/data-groups.ts';
+import { startedSpec } from '../../model/stopped.ts';
 import { bindModeOf } from '../../model/data/node-data.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
 import type { VolumeMode } from '../../wire/gen/volume_records.ts';
@@ -16,6 +18,7 @@ import {
   type Home,
   homeOf,
   isLooseByDefault,
+  newAmong,
   taskCount,
   warning,
 } from './facts.ts';
@@ -86,14 +89,36 @@ function splitFix(
 
 const ON_ONE_NODE = /^\s*node\.(?:id|hostname)\s*==/;
 
+const isOnOneNode = ({ task }: ServiceSpec): boolean =>
+  task.placement?.constraints.some((text) => ON_ONE_NODE.test(text)) === true;
+
+/** The writable single files of which a service's replicas get a copy on each node, unless the user has chosen that. */
+const separateFilesOf = (spec: ServiceSpec): readonly DataUse[] =>
+  replicasOf(spec) > 1 &&
+  keepsReplicasApart(spec) &&
+  bindModeOf(spec) !== 'unpinned' &&
+  !isOnOneNode(spec)
+    ? possibleSpecData(spec).filter(({ kind, writes }) => kind === 'file' && writes)
+    : [];
+
+function* splitFiles(update: Update): Iterable<Finding> {
+  const { before, after } = update;
+  const known = before && separateFilesOf(startedSpec(before.spec));
+  for (const use of newAmong(separateFilesOf(after.spec), known)) {
+    const text =
+      `the replicas of service ${after.name} get a separate ${dataText(use)} on each node. If they only read it, add ":ro". ` +
+      `To give them the same file, ${splitFix(update, undefined)}. If each node should have its own, set "x-skein.bind_mounts: unpinned"`;
+    yield { ...left(update, use, text), dangerous: true };
+  }
+}
+
 function* split(update: Update): Iterable<Finding> {
   const { facts, before, after } = update;
   const isSplit = (spec: ServiceSpec, use: DataUse, mode: VolumeMode | undefined): boolean => {
     const isChosen = use.kind === 'volume' ? mode !== undefined : bindModeOf(spec) === 'unpinned';
     if (!isOnNode(use) || use.scope !== 'service' || isChosen || replicasOf(spec) <= 1)
       return false;
-    if (spec.task.placement?.constraints.some((text) => ON_ONE_NODE.test(text)) === true)
-      return false;
+    if (isOnOneNode(spec)) return false;
     return !facts.groupsData || !replicasShare(spec, use);
   };
   for (const use of introduced(update, isSplit)) {
@@ -132,7 +157,7 @@ function* departed(update: Update): Iterable<Finding> {
   const { facts, stored, before, after } = update;
   if (stored === undefined || before === undefined) return;
   const shrinks = replicasOf(after.spec) > 0 && replicasOf(after.spec) < replicasOf(before.spec);
-  for (const use of before.uses.filter((each) => each.writes && isOnNode(each))) {
+  for (const use of before.uses.filter((each) => each.writes && connectsServices(each))) {
     const isShared = facts.groupsData && replicasShare(before.spec, use, chosenMode(facts, use));
     if (shrinks && (use.scope === 'slot' || (!isShared && facts.nodeIdsOf(stored).length > 1))) {
       const text =
@@ -144,7 +169,7 @@ function* departed(update: Update): Iterable<Finding> {
         `the next tasks of service ${after.name} share ${dataText(use)} on one node. What its replicas have ` +
         'written on other nodes stays there, and is not merged';
       yield left(update, use, text);
-    } else if (displacesTask(update) && homeOf(facts, before, use)?.stays !== true) {
+    } else if (isOnNode(use) && displacesTask(update) && homeOf(facts, before, use)?.stays !== true) {
       if (handMadeNodesOf(facts, after.spec, use).length > 0) continue;
       yield left(
         update,
@@ -178,4 +203,4 @@ function* unprotected(update: Update): Iterable<Finding> {
 }
 
 export const leftBehind = (update: Update): Finding[] =>
-  [unmounted, split, departed, unprotected].flatMap((rule) => Array.from(rule(update)));
+  [unmounted, split, splitFiles, departed, unprotected].flatMap((rule) => Array.from(rule(update)));

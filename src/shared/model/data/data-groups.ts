@@ -33,9 +33,8 @@ export const volumeSourcesOf = ({
     readonly: text.endsWith(':ro'),
   }));
 
-/** Whether services that share this data form a group. Sent files other than state files are mostly configuration. */
-export const connectsServices = (use: DataUse): boolean =>
-  isOnNode(use) || use.file?.isState === true;
+/** Whether services that share this data form a group. */
+export const connectsServices = (use: DataUse): boolean => isOnNode(use) || use.kind === 'file';
 
 export const isTmpfsVolume = ({ kind, scope, mount }: DataUse): boolean =>
   kind === 'volume' &&

@@ -8,6 +8,7 @@ import {
 import { VolumeMode } from '../../wire/gen/volume_records.ts';
 import { groupNameOf } from './data-groups.ts';
 import { claimantOfSlot, type DataUse, isSameData, declaredSpecData } from './data.ts';
+import type { KeptFile } from './mount-labels.ts';
 import { bindModeOf } from './node-data.ts';
 import { preferenceOf } from '../placement/preferences.ts';
 import { isStopped } from '../stopped.ts';
@@ -21,6 +22,9 @@ export const SHARED = 'shared';
 
 export const sharesData = ({ annotations }: ServiceSpec): boolean =>
   annotations.labels[DATA_LABEL] === SHARED;
+
+/** The service label that extends this to all its writable single files. Without it, only state files are shared. */
+export const FILES_LABEL = LABELS.sharedFiles.key;
 
 /** How many tasks the service runs at a time; Infinity for one on each node. */
 export function concurrencyOf({ mode }: ServiceSpec): number {
@@ -51,6 +55,11 @@ export function keepsReplicasApart(spec: ServiceSpec): boolean {
 export const canStayWithFiles = (spec: ServiceSpec): boolean =>
   bindModeOf(spec) !== 'unpinned' && !keepsReplicasApart(spec);
 
+/** Whether the service's tasks run on one node with all others that mount the file (BIND30). */
+export const sharesFile = (spec: ServiceSpec, { isState }: KeptFile): boolean =>
+  (isState || (FILES_LABEL in spec.annotations.labels && sharesData(spec))) &&
+  canStayWithFiles(spec);
+
 /**
  * Whether all of a service's tasks see the same files through this mount (DATA3).
  * @param policy the mode that a file or `volume update` has set for the volume
@@ -69,7 +78,7 @@ export function replicasShare(spec: ServiceSpec, use: DataUse, policy?: VolumeMo
     case 'directory':
       return byDefault && bindModeOf(spec) !== 'unpinned';
     case 'file':
-      return use.file?.isState === true && canStayWithFiles(spec);
+      return use.file !== undefined && sharesFile(spec, use.file);
     case 'remote':
       return true;
     case 'anonymous':

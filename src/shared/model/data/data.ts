@@ -139,6 +139,10 @@ export const possibleDataUses = (task: Claimant): readonly DataUse[] =>
     changedFiles: keptVersionsOf(task.spec).map(({ secretId }) => secretId),
   });
 
+/** `possibleDataUses` of a service's first slot. A file decides where tasks run before its first write, too. */
+export const possibleSpecData = (spec: ServiceSpec): readonly DataUse[] =>
+  possibleDataUses(claimantOfSlot({ id: spec.annotations.name, spec }, 1));
+
 /** The data of a service's first slot, for rules that compare specs. */
 export const specDataUses = (spec: ServiceSpec, reported: ReportedData): readonly DataUse[] =>
   dataUses(claimantOfSlot({ id: spec.annotations.name, spec }, 1), reported);

@@ -5,7 +5,7 @@ import {
   GROUP_LABEL,
   GROUP_RESERVATIONS_LABEL,
 } from '../../../../shared/model/data/data-groups.ts';
-import { DATA_LABEL } from '../../../../shared/model/data/data-sharing.ts';
+import { DATA_LABEL, FILES_LABEL } from '../../../../shared/model/data/data-sharing.ts';
 import { SOCKET_LABEL } from '../../../../shared/model/tasks/docker-socket.ts';
 import { isHostLabel } from '../../../../shared/model/tasks/host-access.ts';
 import { LOG_STORE_LABEL } from '../../../../shared/model/monitoring/log-store.ts';
@@ -155,7 +155,7 @@ function containerFor(
 const groupLabels = ({ spec }: Service): Annotations['labels'] =>
   Object.fromEntries(
     Object.entries(spec.annotations.labels).filter(([key]) =>
-      [DATA_LABEL, GROUP_LABEL, GROUP_CONSTRAINTS_LABEL, GROUP_RESERVATIONS_LABEL].some(
+      [DATA_LABEL, FILES_LABEL, GROUP_LABEL, GROUP_CONSTRAINTS_LABEL, GROUP_RESERVATIONS_LABEL].some(
         (each) => each === key,
       ),
     ),

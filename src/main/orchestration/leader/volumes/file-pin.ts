@@ -1,4 +1,5 @@
 /** Keeps a task on the node that has what was written to its sent files (BIND12, BIND30, BIND39). */
+import { canStayWithFiles, sharesFile } from '../../../../shared/model/data/data-sharing.ts';
 import { constraintTest } from '../../../../shared/model/placement/constraints.ts';
 import { type KeptVersion, keptVersionsOf } from '../../../../shared/model/data/mount-labels.ts';
 import {
@@ -14,13 +15,13 @@ import {
   changedCopiesOf,
   type FileTie,
   fileTiesOf,
-  staysWith,
   waysToUntie,
 } from '../../../workloads/volumes/node-data/file-copies.ts';
 import { isMovable } from '../../../workloads/volumes/node-data/file-moves.ts';
 import { nodesText } from '../../../workloads/volumes/node-data/find-sources.ts';
 import { couldNotPrepare, newestFirst } from '../services/core/tasks.ts';
 import { awaitedLostFilesOf } from './awaited-files.ts';
+import { hasStarted } from './evidence.ts';
 import { narrow, nowhere, type Pin } from './pin.ts';
 import type { Claimant } from '../../../../shared/model/data/data.ts';
 import { hasEnded, isWanted } from '../../../../shared/model/states.ts';
@@ -33,7 +34,7 @@ function tasksMounting(
   if (files.length === 0) return [];
   const ids = new Set(files.map(({ secretId }) => secretId));
   return [...view.services.all()]
-    .filter((other) => stackOf(other) === stackOf(service))
+    .filter((other) => stackOf(other) === stackOf(service) && canStayWithFiles(other.spec))
     .filter(({ spec }) => keptVersionsOf(spec.task).some(({ secretId }) => ids.has(secretId)))
     .flatMap(({ id }) => view.tasks.byService(id));
 }
@@ -73,7 +74,12 @@ export function withLostFiles(view: View, task: Claimant, pin: Pin): Pin {
   return nowhere(`${leadOf(tie.file, home)}. ${waysOut(view, tie, home)}`);
 }
 
-/** Narrows a pin to the node on which the service's state files have been changed, unless they can follow a task that has to leave (BIND36). */
+const hasRunOn = (view: View, { serviceId }: Claimant, nodeIds: readonly string[]): boolean => {
+  const last = newestFirst(view.tasks.byService(serviceId)).find(hasStarted);
+  return last !== undefined && nodeIds.includes(last.nodeId);
+};
+
+/** Narrows a pin to the node on which the service's files have been changed, unless they can follow a task that has to leave (BIND36). */
 export function withFileTies(view: View, task: Claimant, pin: Pin): Pin {
   const hasFiles = keptVersionsOf(task.spec).length > 0;
   const spec = hasFiles ? view.services.get(task.serviceId)?.spec : undefined;
@@ -86,6 +92,8 @@ export function withFileTies(view: View, task: Claimant, pin: Pin): Pin {
     const tie = near ?? ties.at(-1);
     const home = view.nodes.get(tie?.copy.nodeId ?? '');
     if (problem !== '' || tie === undefined || home === undefined) break;
+    // Services whose volumes were on different nodes before they shared the file must keep running.
+    if (near === undefined && !tie.file.isState && hasRunOn(view, task, homes ?? [])) continue;
     const mustLeave = isOnlyDrained(home) || near === undefined;
     if (mustLeave && isMovable(view, spec, tie)) continue;
     const lead = leadOf(tie.file, home);
@@ -106,15 +114,15 @@ export function withKeptFiles(view: View, row: TaskRow, pin: Pin): Pin {
   const matches = constraintTest(spec.task.placement?.constraints ?? []);
   const fits = (node: Node): boolean =>
     pin.homes?.includes(node.id) !== false && matches(node) && isAvailable(node);
-  const stateFiles = files.filter((each) => each.isState && staysWith(view, spec, each));
-  for (const file of stateFiles) {
+  const shared = files.filter((each) => sharesFile(spec, each));
+  for (const file of shared) {
     const home = nodesUsing(view, service, [file]).find(fits);
     if (home !== undefined) return narrow(pin, [home.id], leadOf(file, home));
   }
   const changed = files.flatMap((file) => changedCopiesOf(view, file)).map(({ nodeId }) => nodeId);
   const last =
     lastNodeOf(view.tasks.bySlot(row.serviceId, row.slot)) ??
-    lastNodeOf(tasksMounting(view, service, stateFiles));
+    lastNodeOf(tasksMounting(view, service, shared));
   const isAlone = spec.mode?.case === 'replicated' && spec.mode.value.replicas === 1n;
   const returns = isAlone && changed.length > 0 && !changed.includes(last ?? '');
   const preferred = pin.preferred ?? (returns ? changed.at(-1) : last);

@@ -5,7 +5,7 @@ import {
   groupNameOf,
   nodesOfGroup,
 } from '../../../../shared/model/data/data-groups.ts';
-import { type Claimant, claimantOfSlot, isSameData } from '../../../../shared/model/data/data.ts';
+import { type Claimant, claimantOfSlot, type DataUse, isSameData, possibleDataUses } from '../../../../shared/model/data/data.ts';
 import { replicasShare } from '../../../../shared/model/data/data-sharing.ts';
 import { isAvailable } from '../../../../shared/model/nodes/node-status.ts';
 import { CAUSE_WORDS } from '../../../../shared/model/tasks/task-cause.ts';
@@ -17,6 +17,12 @@ import { isSameMachine } from '../../../workloads/volumes/machines.ts';
 import { nodesUsing } from './file-pin.ts';
 import { NO_PIN, type Pin } from './pin.ts';
 
+/** With the single files that no container has written yet. */
+const usesOf = (view: View, task: Claimant): readonly DataUse[] => [
+  ...knownDataUses(view, task).filter(({ kind }) => kind !== 'file'),
+  ...possibleDataUses(task).filter(({ kind }) => kind === 'file'),
+];
+
 /** For a task that no record keeps on a node. */
 export function groupPinOf(view: View, task: Claimant): Pin {
   const service = view.services.get(task.serviceId);
@@ -24,9 +30,11 @@ export function groupPinOf(view: View, task: Claimant): Pin {
   const data = groupMembersOf(view, service).flatMap((member) => {
     const owner = claimantOfSlot(member, 1);
     const locate = locatorOf(view, owner);
-    return knownDataUses(view, owner).map((use) => ({ use, ...locate(use) }));
+    return usesOf(view, owner)
+      .filter((use) => use.file === undefined || replicasShare(member.spec, use))
+      .map((use) => ({ use, ...locate(use) }));
   });
-  const uses = knownDataUses(view, task).filter(
+  const uses = usesOf(view, task).filter(
     (use) =>
       connectsServices(use) &&
       replicasShare(service.spec, use, policyOf(view, use)) &&
@@ -40,8 +48,8 @@ export function groupPinOf(view: View, task: Claimant): Pin {
   const staying = data.filter(({ stays }) => stays);
   // A reader of a parent directory needs the data below it, even if constraints keep the group apart.
   const reached = staying.filter((other) => uses.some((use) => isSameData(use, other.use)));
-  // A state file has no recorded node until a task has changed it.
-  const files = data.flatMap(({ use: { file } }) => (file?.isState === true ? file : []));
+  // A file has no recorded node until a task has changed it.
+  const files = data.flatMap(({ use: { file } }) => file ?? []);
   const withFiles = new Set(nodesUsing(view, service, files).map(({ id }) => id));
   const near = [
     ...homesAmong(forTask, reached),

@@ -11,7 +11,7 @@ import { millisOf } from '../../../../shared/model/time.ts';
 import type { View } from '../../../cluster/store/view.ts';
 import { serviceMountsRecords } from './stored.ts';
 import { constraintTest } from '../../../../shared/model/placement/constraints.ts';
-import { canStayWithFiles, concurrencyOf } from '../../../../shared/model/data/data-sharing.ts';
+import { canStayWithFiles, concurrencyOf, sharesFile } from '../../../../shared/model/data/data-sharing.ts';
 import { BIND_LABEL } from '../../../../shared/model/data/node-data.ts';
 
 /** On nodes that still exist, the oldest first. */
@@ -38,14 +38,11 @@ export function reachableCopiesOf(
   });
 }
 
-/** Whether the service's tasks stay with a changed copy of this file. Replicas may each have changed an ignored one. */
-export function staysWith(
-  view: View,
-  spec: ServiceSpec,
-  { isState, secretId }: KeptVersion,
-): boolean {
-  const isIgnored = view.secrets.get(secretId)?.spec.annotations.labels[IGNORED_LABEL] === 'true';
-  return canStayWithFiles(spec) && (isState || (isIgnored && concurrencyOf(spec) <= 1));
+/** Whether the service's tasks stay with a changed copy of this file. In a spec of version 0.8, a single replica stays with an ignored one. */
+export function staysWith(view: View, spec: ServiceSpec, file: KeptVersion): boolean {
+  if (sharesFile(spec, file)) return true;
+  const labels = view.secrets.get(file.secretId)?.spec.annotations.labels;
+  return labels?.[IGNORED_LABEL] === 'true' && canStayWithFiles(spec) && concurrencyOf(spec) <= 1;
 }
 
 export type FileTie = { readonly file: KeptVersion; readonly copy: FileCopy };
@@ -55,7 +52,7 @@ export const changedFilesOf = (view: View, spec: ServiceSpec): readonly FileTie[
     reachableCopiesOf(view, spec, file).map((copy) => ({ file, copy })),
   );
 
-/** The changed state files that keep a service on a node. */
+/** The changed files that keep a service on a node. */
 export const fileTiesOf = (view: View, spec: ServiceSpec): readonly FileTie[] =>
   changedFilesOf(view, spec).filter(({ file }) => staysWith(view, spec, file));
 

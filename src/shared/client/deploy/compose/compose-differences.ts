@@ -20,7 +20,7 @@ import {
 } from './expected-addresses.ts';
 import { RESTART_DIFFERENCES } from './default-restart.ts';
 import { losesClientAddress, losesIpv6Address } from './client-address.ts';
-import { mayIgnore, needsDeviceOrSession, splitsFile } from './compose-mounts.ts';
+import { mayIgnore, needsDeviceOrSession } from './compose-mounts.ts';
 import { type Draft, nameOf } from '../draft.ts';
 import type { Transition } from '../order.ts';
 import type { ComposeDifference } from '../steps.ts';
@@ -151,10 +151,6 @@ export const DIFFERENCES = {
   'image-volumes': {
     text: 'volumes_from leaves out volumes that only an image declares; list those under "volumes" of the other service',
     applies: (spec) => volumeSourcesOf(spec).length > 0,
-  },
-  'file-writes': {
-    text: 'tasks on different nodes do not see what each other writes to a mounted file; add ":ro", or use a volume',
-    applies: splitsFile,
   },
   'files-read-only': {
     text: "a mounted file is read-only and not the user's own, except on a node of this version that runs as root on its Docker host",

@@ -1,18 +1,17 @@
 /** Gives a service's mounts Compose's meaning, and says where a node or an older service cannot have it (MNG50 to MNG53). */
 import { posix } from 'node:path';
 import { hasComposeDefaults } from '../../../model/compose-defaults.ts';
+import { featureRefusal } from '../../../model/features.ts';
 import { constraintTest } from '../../../model/placement/constraints.ts';
 import { volumeSourcesOf } from '../../../model/data/data-groups.ts';
-import { concurrencyOf } from '../../../model/data/data-sharing.ts';
+import { FILES_LABEL } from '../../../model/data/data-sharing.ts';
 import { dataKindOf, isBind, isTmpfs } from '../../../model/data/data.ts';
 import { cleanPath } from '../../../model/tasks/docker-socket.ts';
 import { looksLikeFile, runsContainers } from '../../../model/data/host-paths.ts';
 import {
   hasMountAbility,
   hasMountLabel,
-  type KeptFile,
   keptFileText,
-  keptVersionsOf,
   type MountLabel,
   mountLabelKey,
   OWNED,
@@ -76,6 +75,9 @@ export const needsDeviceOrSession = (spec: ServiceSpec): boolean =>
       mount.bindOptions?.createmountpoint !== true,
   );
 
+export const managersShareFiles = ({ current }: Draft): boolean =>
+  featureRefusal([{ feature: 'shared-files', of: 'managers' }], current.managers) === undefined;
+
 export function withComposeMounts(spec: ServiceSpec, draft: Draft): ServiceSpec {
   const options = optionsOf(spec, draft);
   const container = containerOf(spec);
@@ -119,9 +121,14 @@ export function withComposeMounts(spec: ServiceSpec, draft: Draft): ServiceSpec 
   const ofService = created
     .filter((mount) => dataKindOf(mount) === 'directory')
     .map(({ target }) => [mountLabelKey('createPath', target), 'true'] as const);
+  const shares = options.some(({ file }) => file?.kept) && managersShareFiles(draft);
   const annotations = {
     ...spec.annotations,
-    labels: { ...Object.fromEntries(ofService), ...spec.annotations.labels },
+    labels: {
+      ...Object.fromEntries(ofService),
+      ...(shares && { [FILES_LABEL]: 'true' }),
+      ...spec.annotations.labels,
+    },
   };
   return withContainer(
     { ...spec, annotations },
@@ -138,19 +145,6 @@ export function mayIgnore(spec: ServiceSpec, draft: Draft, kind: 'tmpfs' | 'file
   return (
     hasMountLabel(containerOf(spec).labels, kind) &&
     nodesOf(spec, draft).some((node) => !hasMountAbility(node, ability))
-  );
-}
-
-/** Whether tasks on several nodes may mount a file that the service can write to. */
-export function splitsFile(spec: ServiceSpec, draft: Draft): boolean {
-  const isShared = ({ name }: KeptFile): boolean =>
-    concurrencyOf(spec) > 1 ||
-    (draft.desired.mountOptions ?? []).some(
-      ({ service, file }) => service !== spec.annotations.name && file?.kept?.name === name,
-    );
-  return (
-    draft.current.nodes.length > 1 &&
-    keptVersionsOf(spec.task).some((file) => file.writes && !file.isState && isShared(file))
   );
 }
 

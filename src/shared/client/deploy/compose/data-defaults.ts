@@ -16,12 +16,14 @@ import {
   replicasShare,
   SHARED,
   sharesData,
+  sharesFile,
 } from '../../../model/data/data-sharing.ts';
 import {
   dataText,
   type DataUse,
   isOnNode,
   declaredSpecData,
+  possibleSpecData,
   writesSharableData,
 } from '../../../model/data/data.ts';
 import { constraintsOfAll } from '../../../model/data/stack-copies.ts';
@@ -241,7 +243,7 @@ export class DataDefaults {
     );
   }
 
-  /** With the labels that identify its state files, which the plan adds only later. */
+  /** With the labels that identify its single files, which the plan adds only later. */
   #withFiles(spec: ServiceSpec): ServiceSpec {
     const draft = this.#draft;
     const stored = this.#stored.get(spec.annotations.name);
@@ -253,7 +255,7 @@ export class DataDefaults {
   }
 
   #sharedBy(spec: ServiceSpec): readonly DataUse[] {
-    return declaredSpecData(spec).filter(
+    return possibleSpecData(spec).filter(
       (use) => connectsServices(use) && replicasShare(spec, use, this.#modes.get(use.key)),
     );
   }
@@ -298,6 +300,7 @@ export class DataDefaults {
     const stored = this.#stored.get(spec.annotations.name);
     const before = stored === undefined ? [] : this.#replicaLines(startedSpec(stored));
     const lines = this.#replicaLines(spec).filter((line) => !before.includes(line));
+    if (stored !== undefined) lines.push(...newlyKeptLines(stored, spec));
     lines.push(...this.#stack.details(spec));
     const was = stored !== undefined && needsOneHost(stored);
     const ofHost = this.#hostLines.get(spec.annotations.name);
@@ -318,18 +321,24 @@ export class DataDefaults {
       ...lines,
       isApart
         ? `${namesText(group)} mount the same data, but no node meets all their constraints, so they cannot all see the same files`
-        : `${namesText(group)} are connected by their data, so they run on one node`,
+        : `${namesText(group)} are connected by their data, so they run on one node${spreadText(this.#filesAmong(group))}`,
     ];
+  }
+
+  /** The single files that several of the services mount. */
+  #filesAmong(group: readonly ServiceSpec[]): readonly string[] {
+    const names = group.flatMap((spec) => [...new Set(sharedFilesOf(this.#withFiles(spec)))]);
+    return [...new Set(names.filter((name, index) => names.indexOf(name) < index))];
   }
 
   #replicaLines(spec: ServiceSpec): readonly string[] {
     if (concurrencyOf(spec) <= 1 || this.#draft.desired.owner.label !== DOCKER_LABEL) return [];
     const shared = new Set(this.#sharedBy(spec).map(({ key }) => key));
-    const lines = declaredSpecData(spec).flatMap((use) => {
+    const lines = possibleSpecData(spec).flatMap((use) => {
       const isFile = use.kind === 'file';
       if (!(isFile || this.#written.has(use.key)) || use.scope !== 'service') return [];
       return shared.has(use.key)
-        ? `its replicas share ${dataText(use)}, so they run on one node`
+        ? `its replicas share ${dataText(use)}, so they run on one node${spreadText(isFile ? [use.name] : [])}`
         : `its tasks do not share ${dataText(use)} across nodes: each node has its own`;
     });
     return [...new Set(lines)];
@@ -337,4 +346,24 @@ export class DataDefaults {
 }
 
 const keysOf = (spec: ServiceSpec): readonly string[] =>
-  declaredSpecData(spec).map(({ key }) => key);
+  possibleSpecData(spec).flatMap(({ key, file }) =>
+    file === undefined || sharesFile(spec, file) ? key : [],
+  );
+
+const sharedFilesOf = (spec: ServiceSpec): readonly string[] =>
+  possibleSpecData(spec).flatMap(({ kind, name }) => (kind === 'file' ? name : []));
+
+const spreadText = (files: readonly string[]): string =>
+  files.length === 0 ? '' : `; if they only read ${files.join(', ')}, ":ro" lets them spread`;
+
+/** For the files that a service of an older version has treated as configuration. */
+function newlyKeptLines(stored: ServiceSpec, spec: ServiceSpec): readonly string[] {
+  const before = possibleSpecData(stored);
+  return possibleSpecData(spec).flatMap((use) => {
+    const old = before.find(({ key }) => key === use.key)?.file;
+    if (!use.writes || use.file === undefined || old === undefined) return [];
+    return sharesFile(spec, use.file) && !sharesFile(stored, old)
+      ? `${dataText(use)} now counts as data: once it is written, its tasks stay with it; if it is only read, add ":ro"`
+      : [];
+  });
+}

@@ -1,6 +1,7 @@
 /** Stores with a service what decides its order and readiness, and only its file shows: `build`, `expose` (SVC94) and the conditions on which others await it (DOC122, DOC200). */
 import { SOURCE_LABEL } from '../../../model/images/built.ts';
 import { isJob } from '../../../model/checks/service-checks.ts';
+import { FILES_LABEL } from '../../../model/data/data-sharing.ts';
 import { type Need, needsOf } from '../../../model/depends-on.ts';
 import {
   AWAITED_COMPLETED_LABEL,
@@ -53,7 +54,7 @@ export function withFileLabels(spec: ServiceSpec, draft: Draft): ServiceSpec {
 /** For comparing with the stored spec: a service of an older version gets the labels only with another change. */
 export function withStoredFileLabels(spec: ServiceSpec, { annotations }: ServiceSpec): ServiceSpec {
   const known = SOURCE_LABEL in annotations.labels ? spec : withLabels(spec, {});
-  return AWAITED_COMPLETED_LABEL in annotations.labels
-    ? known
-    : withServiceLabel(known, AWAITED_COMPLETED_LABEL, undefined);
+  return [AWAITED_COMPLETED_LABEL, FILES_LABEL]
+    .filter((key) => !(key in annotations.labels))
+    .reduce((older, key) => withServiceLabel(older, key, undefined), known);
 }

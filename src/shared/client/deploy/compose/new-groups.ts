@@ -64,7 +64,7 @@ export function whyConstraintsClash(
     clashing &&
     `no node that suits the others meets the constraints of ${nameIn(clashing)} (${constraintsOfAll([clashing]).join(', ')}). ` +
       'Change the constraints. For separate data on each node, set "x-skein.mode: per-node" on the volume, ' +
-      'or "x-skein.bind_mounts: unpinned" on the services'
+      'or "x-skein.bind_mounts: unpinned" on the services. If they only read it, mount it with ":ro"'
   );
 }
 

@@ -7,6 +7,7 @@ import {
   GROUP_LABEL,
   ONE_HOST_LABEL,
 } from '../../../model/data/data-groups.ts';
+import { FILES_LABEL } from '../../../model/data/data-sharing.ts';
 import { SKIPPED_JOBS_LABEL } from '../../../model/services/releases.ts';
 import { hasImpliedOrder } from '../../../model/services/routed-updates.ts';
 import { containerOf, withContainer } from '../../../spec/edit.ts';
@@ -34,6 +35,7 @@ const FOLLOWING = new Set([
   BUILD_LABEL,
   SOURCE_LABEL,
   VARIABLES_LABEL,
+  FILES_LABEL,
   GROUP_LABEL,
   GROUP_CONSTRAINTS_LABEL,
   GROUP_RESERVATIONS_LABEL,

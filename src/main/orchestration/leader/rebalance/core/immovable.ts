@@ -1,10 +1,10 @@
 /** Which services are never moved, by their spec and update status alone. */
-import { mayOverlap } from '../../../../../shared/model/data/data-sharing.ts';
+import { concurrencyOf, mayOverlap, replicasShare } from '../../../../../shared/model/data/data-sharing.ts';
 import {
   type DataUse,
   hostPathOf,
   isNamedVolume,
-  declaredSpecData,
+  declaredSpecData, possibleSpecData,
 } from '../../../../../shared/model/data/data.ts';
 import { mountsOf } from '../../../../../shared/model/tasks/docker-socket.ts';
 import { hostNeedsOf } from '../../../../../shared/model/placement/host-needs.ts';
@@ -20,7 +20,7 @@ import {
   RestartPolicyRestartCondition,
   UpdateStatusUpdateState,
 } from '../../../../../shared/wire/gen/types.ts';
-import { needsOneHost } from '../../../../../shared/model/data/data-groups.ts';
+import { groupNameOf, needsOneHost } from '../../../../../shared/model/data/data-groups.ts';
 
 /** Why a service's tasks stay where they are. The codes are part of the API. */
 export type Hindrance = { readonly code: string; readonly reason: string };
@@ -69,7 +69,12 @@ function dataOf(spec: ServiceSpec): Hindrance | undefined {
   );
   if (path !== undefined)
     return { code: 'bind-mount', reason: `it mounts ${path}, which may differ on another host` };
-  return declaredSpecData(spec).flatMap((use) => hindranceOfUse(spec, use) ?? [])[0];
+  // A task that shares a file with others would return to their node.
+  const hasCompany = concurrencyOf(spec) > 1 || groupNameOf(spec) !== undefined;
+  const shared = hasCompany ? possibleSpecData(spec).filter((use) => replicasShare(spec, use)) : [];
+  return [...declaredSpecData(spec), ...shared].flatMap(
+    (use) => hindranceOfUse(spec, use) ?? [],
+  )[0];
 }
 
 function hindranceOfUse(spec: ServiceSpec, use: DataUse): Hindrance | undefined {
