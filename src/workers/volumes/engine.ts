@@ -117,12 +117,13 @@ export class DockerVolumes implements VolumeEngine {
   }
 
   async users(names: readonly string[]): Promise<readonly VolumeUser[]> {
+    // The filter also takes the source of a bind mount.
     const filters = { volume: [...names] };
     const listed = await listRunning(this.#docker, { filters, ...deadline() });
     return listed.map(({ Id, Names, Mounts, State, Labels: labels }) => ({
       id: Id,
       name: Names[0]?.replace(/^\//, '') ?? Id,
-      writes: Mounts.some(({ Name = '', RW }) => RW && names.includes(Name)),
+      writes: Mounts.some(({ Name, Source, RW }) => RW && names.includes(Name || Source)),
       isPaused: State === 'paused',
       isTask: TASK_ID_LABEL in labels,
       service: labels['com.docker.swarm.service.name'],

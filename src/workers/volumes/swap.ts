@@ -4,6 +4,7 @@ import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ifExists, isEmpty, syncDirectory, writeFileAtomic } from '../../shared/host/files.ts';
 import { showSubvolume } from '../../shared/host/pool/btrfs.ts';
+import { fillWithFile } from '../../shared/host/docker/file-volumes.ts';
 import { lastingLabels } from '../../shared/host/docker/written-volumes.ts';
 import { MARKER_FILE, markerText } from '../../shared/model/data/volume-marker.ts';
 import { readMarker } from '../../shared/host/docker/volume-files.ts';
@@ -39,6 +40,7 @@ async function moveAside(
   { path, isPooled, labels }: EngineVolume,
   id: string,
 ): Promise<void> {
+  await fillWithFile(name, path);
   if (await isEmpty(path)) return;
   const aside = await Directory.open(engine, name, id, isPooled ? 'pool' : 'docker');
   if (await isEmpty(aside.path)) await aside.setState({ completedBy: 'set-aside', labels });

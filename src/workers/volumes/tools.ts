@@ -13,7 +13,9 @@ export type CaptureRequest = {
   /** A user has asked for it, so it does not wait for the backoff of earlier failures. */
   readonly isRequested?: boolean;
   /** They are captured in one pause. */
-  readonly volumes: readonly VolumeRef[];
+  readonly volumes: readonly (VolumeRef & { readonly filePath?: string })[];
+  /** A directory for copies of the single files that the volumes stand for. Without it, none is copied. */
+  readonly scratch?: string;
   /** Commands for the running container of the first volume; empty for none. Skipped if no container runs. */
   readonly before: readonly string[];
   readonly after: readonly string[];

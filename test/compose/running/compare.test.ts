@@ -148,13 +148,8 @@ test('a note excuses only its own kind of difference', () => {
   assert.equal(excuse('client-address', { ...address, skein: 'no answer' }), undefined);
 
   const source = { service: 'web', phase: 'first deploy' } as const;
-  const ofOther = mark('/etc/settings.ini', { ...source, service: 'db' });
-  const ofWriter = [{ phase: 'first deploy', code: 'file-writes', services: ['db'] }] as const;
-  assert.equal(excuseOf({ ...ofOther, compose: '', skein: '' }, ofWriter, APP), 'file-writes');
-  assert.equal(excuse('file-writes', ofOther), undefined);
-  assert.equal(excuse('file-writes', { ...ofOther, source }), undefined);
   assert.equal(excuse('new-container', mark('/tmp', source)), 'new-container');
-  for (const each of ['new-container', 'file-writes', 'files-copied', 'not-run-again'])
+  for (const each of ['new-container', 'files-copied', 'not-run-again'])
     assert.equal(excuse(each, mark('/data', source)), undefined);
 });
 

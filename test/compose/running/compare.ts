@@ -127,10 +127,6 @@ export const EXCUSES: Readonly<Record<string, Excuse>> = {
     each.phase !== 'first deploy',
   'client-address': (each) =>
     each.kind === 'address' && each.subject === ENTRIES.remote && each.skein === OTHER_ADDRESS,
-  'file-writes': (each, _, { name, replicas }) =>
-    each.kind === 'data' &&
-    each.subject === TARGETS.file &&
-    (each.source?.service !== name || replicas > 1),
   'files-copied': (each, app, service) =>
     each.phase === 'second deploy' &&
     app.edit.kind !== 'variable' &&
@@ -148,12 +144,9 @@ export function excuseOf(
 ): string | undefined {
   const service = app.services.find(({ name }) => name === difference.service);
   if (service === undefined) return undefined;
-  // The note about a file's writes names the writer, and holds for its readers.
-  const subjectOf = (code: string): string =>
-    (code === 'file-writes' ? difference.source?.service : undefined) ?? service.name;
   return announced.find(
     ({ phase, code, services }) =>
-      (services?.includes(subjectOf(code)) ?? true) &&
+      (services?.includes(service.name) ?? true) &&
       isNotAfter(phase, difference.phase) &&
       EXCUSES[code]?.(difference, app, service),
   )?.code;

@@ -318,9 +318,7 @@ test('[MNG52] [MNG53] a single file keeps its mode, and is kept if a service can
       .filter(([key]) => key.startsWith('com.skein.file.'))
       .map(([, value]) => value)
       .toSorted();
-  const unshared = new RegExp(RegExp.escape(DIFFERENCES['file-writes'].text));
   const first = await deploy(stackWith({ web, dump: ['./acme.json:/acme:ro'] }));
-  assert.doesNotMatch(first, unshared);
   assert.doesNotMatch(first, /Warning|private files/);
   assert.deepEqual(files('web'), {
     '/acme': '0 600 plain {}',
@@ -329,7 +327,10 @@ test('[MNG52] [MNG53] a single file keeps its mode, and is kept if a service can
   });
   assert.deepEqual(labels('web'), ['owned', 'rw,state:./acme.json', 'rw:./a.conf']);
   assert.deepEqual(labels('dump'), ['ro,state:./acme.json']);
-  assert.match(await deploy(stackWith({ web, other: ['./a.conf:/conf'] })), unshared);
+  assert.match(
+    await deploy(stackWith({ web, other: ['./a.conf:/conf'] })),
+    /run on one node; if they only read \.\/a\.conf, ":ro" lets them spread/,
+  );
   const backup = { image: 'a', volumes_from: ['web:ro'] };
   await deploy(JSON.stringify({ services: { web: { image: 'a', volumes: web }, backup } }));
   assert.deepEqual(labels('backup'), ['owned', 'ro,state:./acme.json', 'ro:./a.conf']);

@@ -25,6 +25,7 @@ import { runs } from './runs/runs.ts';
 import { releases } from '../../workloads/releases/controller.ts';
 import { replacedSpecs } from '../../workloads/releases/replaced.ts';
 import { canTake } from './volume-moves/targets.ts';
+import { fileVolumes } from './volumes/file-volumes.ts';
 import { fileCopier } from './volumes/file-copier.ts';
 import { followGroups } from './volumes/follow-groups.ts';
 import { sentDirectories } from './volumes/sent-directories.ts';
@@ -82,6 +83,7 @@ export function managerControllers(leading: Leading, outside: Outside): ManagerC
     ...controllersOf(leading, outside.volumeWork, outside.nodeCalls, early),
     sentDirectories(leading, outside.inventory),
     fileCopier(leading, outside.inventory),
+    fileVolumes(leading),
     new Certificates(leading, outside.signer),
     new RootRotations(leading),
     new ShorterLives(leading),

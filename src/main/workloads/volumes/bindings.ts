@@ -25,6 +25,8 @@ import type { Stored } from '../../cluster/store/record-kind.ts';
 import type { TaskRow, View } from '../../cluster/store/view.ts';
 import { policyModeOf, volumeRecords } from './stored.ts';
 import { keptMountsOf, volumeMountsOf, keptSlotsOf } from './node-data/kept-volumes.ts';
+import { fileMountsOf } from './node-data/file-volumes.ts';
+import { isFileVolume } from '../../../shared/model/data/file-volumes.ts';
 import { mountsOf } from '../../../shared/model/tasks/docker-socket.ts';
 
 export function claimantOf(row: TaskRow): Claimant {
@@ -82,7 +84,7 @@ function bindingOf(
   const use = dataUseOf(mount, claimant);
   if (use === undefined || use.scope === 'node' || use.scope === 'task') return undefined;
   const { name } = use;
-  const isAnonymous = !mountsOf(claimant.spec).includes(mount);
+  const isAnonymous = !mountsOf(claimant.spec).includes(mount) && !isFileVolume(name);
   const scope = isAnonymous ? 'slot' : use.scope;
   const written =
     policyModeOf(view, name, mount.source) ?? parseMode(mount.volumeOptions?.labels[MODE_LABEL]);
@@ -163,6 +165,7 @@ export const writtenNamesOf = (view: View, row: TaskRow): string[] => [
     kind === 'volume' && writes && scope !== 'task' ? name : [],
   ),
   ...keptMountsOf(view, claimantOf(row)).map(({ source }) => source),
+  ...fileMountsOf(view, claimantOf(row)).flatMap(({ source, readonly }) => (readonly ? [] : source)),
 ];
 
 /** The slots of a service that keep a volume which its other slots do not have. */

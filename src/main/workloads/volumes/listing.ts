@@ -1,4 +1,5 @@
 /** The list of volumes that users see (VAPI8). */
+import { isFileVolume } from '../../../shared/model/data/file-volumes.ts';
 import { millisOf } from '../../../shared/model/time.ts';
 import { MODE_LABEL, parseMode } from '../../../shared/model/data/volumes.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
@@ -75,6 +76,8 @@ export function reportedStatus(
 ): NamedVolumeStatus {
   const isSettled =
     status === NamedVolumeStatus.READY &&
+    // Its node creates it whenever it is needed.
+    !isFileVolume(name) &&
     record?.operation === undefined &&
     nowMs - millisOf(record?.since) > REPORT_MS;
   return isSettled && nodeIds.every((id) => lacks(id, name)) ? NamedVolumeStatus.MISSING : status;

@@ -5,6 +5,7 @@ import type { Service } from '../../../shared/wire/gen/objects.ts';
 import { type Mount, TaskState } from '../../../shared/wire/gen/types.ts';
 import type { TaskRow, View } from '../../cluster/store/view.ts';
 import { keptMountsOf, volumeMountsOf, keptSlotsOf } from './node-data/kept-volumes.ts';
+import { fileMountsOf } from './node-data/file-volumes.ts';
 import { claimantOfSlot } from '../../../shared/model/data/data.ts';
 import { concurrencyOf } from '../../../shared/model/data/data-sharing.ts';
 import { isLiveReplica } from '../../../shared/model/states.ts';
@@ -42,6 +43,7 @@ export function mountsOf(view: View, service: Service): readonly ServiceMount[] 
       (slot) => concurrencyOf(service.spec) === 0 || view.tasks.bySlot(service.id, slot).length > 0,
     )
     .flatMap((slot) => keptMountsOf(view, claimantOfSlot(service, slot)))
+    .concat(fileMountsOf(view, claimantOfSlot(service, 1)))
     .map((mount) => ({ service, mount, name: mount.source, isNamedPerNode: false }));
   return [...named, ...kept];
 }

@@ -19,6 +19,7 @@ import { stackPolicyName, withInherited } from '../../../shared/model/data/stack
 import { stackCopiedVolumes } from '../../../shared/model/data/stack-copies.ts';
 import { stackOf } from '../../../shared/stack/labels.ts';
 import { claimantOfSlot } from '../../../shared/model/data/data.ts';
+import { isFileVolume } from '../../../shared/model/data/file-volumes.ts';
 import { ANONYMOUS } from '../../../shared/model/data/node-data.ts';
 import { volumeNameOf } from '../../../shared/model/data/volume-names.ts';
 import { isSticky, localVolumesOf } from '../../../shared/model/data/volumes.ts';
@@ -77,10 +78,13 @@ export const ownSettingsOf = (view: View, { name, source }: Volume): VolumeSetti
   policiesOf(view, name, source).find(({ settings }) => settings !== undefined)?.settings;
 
 /** The settings that a user has made for the volume or for its stack. None apply in a preview (PRV20). */
-export const declaredSettingsOf = (view: View, volume: Volume): VolumeSettings | undefined =>
-  isVolumeOfPreview(view, volume)
-    ? undefined
-    : withInherited(stackPolicyOf(view, volume)?.value, volume, ownSettingsOf(view, volume));
+export function declaredSettingsOf(view: View, volume: Volume): VolumeSettings | undefined {
+  if (isVolumeOfPreview(view, volume)) return undefined;
+  const policy = stackPolicyOf(view, volume)?.value;
+  const settings = withInherited(policy, volume, ownSettingsOf(view, volume));
+  // A standby would have the empty volume, without the file.
+  return settings && isFileVolume(volume.name) ? { ...settings, copies: undefined } : settings;
+}
 
 /** The records of the named volumes that are mounted together with this anonymous one. */
 function namedVolumesBeside(view: View, { name, users = [] }: Volume): readonly VolumeRecord[] {

@@ -68,7 +68,7 @@ export function omittedPaths(
     .map(({ key }) => key);
 }
 
-/** The same for the service's state files. Other single files are mostly configuration. */
+/** The same for the state files of a service whose files get no volumes (BIND42). */
 export function omittedFiles(
   policy: StackPolicy | undefined,
   spec: ServiceSpec,

@@ -11,6 +11,7 @@ import { type CaptureDirectory, MirrorLostError } from './capture-directory.ts';
 import { CaptureHistory } from './capture-history.ts';
 import { CaptureStore, type CaptureStoreOptions, type Turn } from './capture-store.ts';
 import type { EngineVolume } from '../engine.ts';
+import { FileCaptures } from './file-captures.ts';
 import { Locks } from '../locks.ts';
 import { type Home, ownData } from '../own-data.ts';
 import { type Pauses, PauseTooLongError, UnpausedWriterError } from './pause.ts';
@@ -33,6 +34,7 @@ export type CapturesOptions = Home & CaptureStoreOptions & { readonly pauses: Pa
 
 /** For each volume, those that its survey will be compared with. */
 type Baselines = readonly (readonly Baseline[])[];
+type Extras = { readonly baselines: Baselines; readonly files: FileCaptures };
 type Result = Omit<SurveyedCapture, typeof Symbol.asyncDispose>;
 type Copied = { readonly source: string; readonly into: CaptureDirectory };
 type Part = Copied | VolumeSnapshot;
@@ -119,13 +121,16 @@ export class Captures {
     }
     const sources: EngineVolume[] = [];
     for (const volume of volumes) sources.push(await ownData(this.#options, volume));
+    const files = held.use(await FileCaptures.of(request, sources));
     const result = await (request.pause
       ? retrying(request, signal, (each) =>
-          this.#withPause(each, sources, { held, baselines }, signal),
+          this.#withPause(each, sources, { held, baselines, files }, signal),
         )
       : this.#withoutPause(request, sources, held, signal));
+    if (!request.pause) await files.copy(await files.paths());
     const kept = held.move();
-    return { ...result, [Symbol.asyncDispose]: () => kept.disposeAsync() };
+    const directories = files.replaceIn(result.directories);
+    return { ...result, directories, [Symbol.asyncDispose]: () => kept.disposeAsync() };
   }
 
   async #withoutPause(
@@ -153,7 +158,7 @@ export class Captures {
   async #withPause(
     request: CaptureRequest,
     sources: readonly EngineVolume[],
-    { held, baselines }: { readonly held: AsyncDisposableStack; readonly baselines: Baselines },
+    { held, ...extras }: Extras & { readonly held: AsyncDisposableStack },
     signal: AbortSignal,
   ): Promise<Result> {
     const { volumes, before, purpose, reach } = request;
@@ -190,7 +195,7 @@ export class Captures {
       const filled = await unlessLost(lost, signal, async (limited) => {
         if (!waits) await prepare(copied, limited);
         await prepare(copied, limited);
-        const result = await this.#pause(request, parts, baselines, limited);
+        const result = await this.#pause(request, parts, extras, limited);
         after = this.#after(request);
         // Its error is thrown below.
         after.catch(() => undefined);
@@ -223,10 +228,11 @@ export class Captures {
   async #pause(
     request: CaptureRequest,
     parts: readonly Part[],
-    baselines: Baselines,
+    { baselines, files }: Extras,
     signal: AbortSignal,
   ): Promise<Pick<Result, 'atMs' | 'taken'>> {
-    const volumes = request.volumes.map(({ name }) => name);
+    const paths = await files.paths();
+    const volumes = [...request.volumes.map(({ name }) => name), ...paths];
     const maxMs = request.maxPauseMs ?? DEFAULT_MAX_PAUSE_MS;
     const taken: (VolumeSnapshot | Survey)[] = [];
     const record = (pausedMs: number): void => {
@@ -249,6 +255,7 @@ export class Captures {
             : await part.into.finish(part.source, baselines[index] ?? [], inPause),
         );
       }
+      await files.copy(paths);
     };
     const [snapshot] = snapshots;
     // Even one snapshot needs the pause: btrfs writes data first and commits names later, so a file that is finished

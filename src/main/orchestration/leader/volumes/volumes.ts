@@ -1,5 +1,6 @@
 /** Keeps the records of volumes in step with the tasks that use them. Placement creates most records. */
 import { groupNameOf } from '../../../../shared/model/data/data-groups.ts';
+import { keptVersionsOf } from '../../../../shared/model/data/mount-labels.ts';
 import { type Claimant, claimantOfSlot } from '../../../../shared/model/data/data.ts';
 import { millisOf } from '../../../../shared/model/time.ts';
 import { type VolumeName, volumeNameOf } from '../../../../shared/model/data/volume-names.ts';
@@ -89,7 +90,8 @@ export class Volumes implements Controller {
       return;
     }
     const isNumbered = spec.mode?.case === 'replicated' || spec.mode?.case === 'replicatedJob';
-    if (!isNumbered || localVolumesOf(spec.task).length === 0) return;
+    if (!isNumbered || localVolumesOf(spec.task).length + keptVersionsOf(spec.task).length === 0)
+      return;
     if (groupNameOf(spec) !== undefined) this.#grouped.add(id);
     this.#services.set(id, undefined);
     enqueue(id);

@@ -29,6 +29,7 @@ import {
 } from '../../../../shared/model/data/stack-policy.ts';
 import { isRun } from '../../../../shared/model/services/runs.ts';
 import type { Service } from '../../../../shared/wire/gen/objects.ts';
+import { fileVolumesOf } from '../../../workloads/volumes/node-data/file-volumes.ts';
 import { changedCopiesOf } from '../../../workloads/volumes/node-data/file-copies.ts';
 import {
   settingsOf,
@@ -97,13 +98,15 @@ function ofVolumes(view: View, nowMs: number): Found[] {
 }
 
 /** What the stack or one of its volumes asks for. Backups come first. */
-function protectionOf(view: View, stack: string): 'backup' | 'copy' | undefined {
+function protectionsOf(view: View, stack: string): readonly ('backup' | 'copy')[] {
   const policy = volumePolicies.find(view, stackPolicyName(stack))[0]?.value;
-  if (policy?.coverage?.expendable) return undefined;
+  if (policy?.coverage?.expendable) return [];
   const own = volumeRecords.all(view).filter(({ value }) => stackOfVolume(view, value) === stack);
   const settings = [policy?.settings, ...own.map(({ value }) => settingsOf(view, value))];
-  if (settings.some((each) => each?.backup)) return 'backup';
-  return settings.some((each) => each?.copies?.count) ? 'copy' : undefined;
+  return [
+    ...(settings.some((each) => each?.backup) ? (['backup'] as const) : []),
+    ...(settings.some((each) => each?.copies?.count) ? (['copy'] as const) : []),
+  ];
 }
 
 function isWrittenFile(view: View, { file }: DataUse): boolean {
@@ -112,21 +115,34 @@ function isWrittenFile(view: View, { file }: DataUse): boolean {
   return changedCopiesOf(view, file).length > 0 || (sent !== undefined && isInWalMode(sent));
 }
 
-/** Written single files, which no backup or copy includes (BIND17). */
+/** Written single files, which the stack's backups or copies lack (BIND17). */
 function ofFiles(view: View, service: Service): Found[] {
   const { id, spec } = service;
   const stack = stackOf(service);
   if (stack === undefined || keptVersionsOf(spec.task).length === 0) return [];
   if (isRun(spec.annotations) || bindModeOf(spec) === 'unpinned') return [];
   const policy = volumePolicies.find(view, stackPolicyName(stack))[0]?.value;
-  const [first, ...others] = possibleDataUses(claimantOfSlot(service, 1)).filter(
+  const written = possibleDataUses(claimantOfSlot(service, 1)).filter(
     (use) => isWrittenFile(view, use) && !isSkipped(policy, use.name),
   );
-  const kind = first && protectionOf(view, stack);
+  if (written.length === 0) return [];
+  // A file gets its volume with the report of its first write.
+  const backedUp = (policy?.settings?.backup === undefined ? [] : fileVolumesOf(view, spec))
+    .filter(
+      ({ name, file }) =>
+        volumeRecords.find(view, name).length > 0 || changedCopiesOf(view, file).length === 0,
+    )
+    .map(({ file }) => file.target);
+  const lacking = {
+    backup: written.filter(({ target }) => !backedUp.includes(target)),
+    copy: written,
+  };
+  const kind = protectionsOf(view, stack).find((each) => lacking[each].length > 0);
+  const [first, ...others] = kind === undefined ? [] : lacking[kind];
   if (first === undefined || kind === undefined) return [];
   const { name } = spec.annotations;
   const reason =
-    `its stack's backups and copies do not include ${dataText(first)}, which it writes to. ${fileProtectionText(name, first, view.services.all())}. ` +
+    `its stack's ${kind === 'backup' ? 'backups and ' : ''}copies do not include ${dataText(first)}, which it writes to. ${fileProtectionText(name, first, view.services.all())}. ` +
     (others.length > 0 ? `Do the same for ${others.map(dataText).join(', ')}. ` : '') +
     'If the data in all its single files and host paths may be lost, set "x-skein: { bind_mounts: unpinned }"';
   const command = skeinCommand('service', 'ps', name);

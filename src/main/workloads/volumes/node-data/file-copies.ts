@@ -9,10 +9,20 @@ import type { FileCopy } from '../../../../shared/wire/gen/mounts.ts';
 import type { ServiceSpec } from '../../../../shared/wire/gen/specs.ts';
 import { millisOf } from '../../../../shared/model/time.ts';
 import type { View } from '../../../cluster/store/view.ts';
+import { fileVolumeName } from '../../../../shared/model/data/file-volumes.ts';
+import type { VolumeRecord } from '../../../../shared/wire/gen/volume_records.ts';
+import { volumeRecords } from '../stored.ts';
 import { serviceMountsRecords } from './stored.ts';
 import { constraintTest } from '../../../../shared/model/placement/constraints.ts';
 import { canStayWithFiles, concurrencyOf, sharesFile } from '../../../../shared/model/data/data-sharing.ts';
 import { BIND_LABEL } from '../../../../shared/model/data/node-data.ts';
+
+/** The file's volume, if a restore has replaced this copy since it was recorded (BIND44). */
+export function restoredOver(view: View, { key, since }: FileCopy): VolumeRecord | undefined {
+  const at = key.indexOf(':');
+  const [record] = volumeRecords.find(view, fileVolumeName(key.slice(0, at), key.slice(at + 1)));
+  return millisOf(record?.value.rewinds.at(-1)?.at) > millisOf(since) ? record?.value : undefined;
+}
 
 /** On nodes that still exist, the oldest first. */
 export const changedCopiesOf = (view: View, { secretId }: KeptVersion): readonly FileCopy[] =>
@@ -20,6 +30,7 @@ export const changedCopiesOf = (view: View, { secretId }: KeptVersion): readonly
     .all(view)
     .flatMap(({ value }) => value.changedFiles)
     .filter((copy) => copy.secretId === secretId && view.nodes.get(copy.nodeId) !== undefined)
+    .filter((copy) => restoredOver(view, copy) === undefined)
     .toSorted((a, b) => millisOf(a.since) - millisOf(b.since));
 
 export const copyText = (view: View, { nodeId, path }: FileCopy): string =>

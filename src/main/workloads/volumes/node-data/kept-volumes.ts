@@ -12,6 +12,7 @@ import type { VolumeRecord, AnonymousMount } from '../../../../shared/wire/gen/v
 import type { TaskRow, View } from '../../../cluster/store/view.ts';
 import { declaredSettingsOf, policyModeOf, volumeRecords } from '../stored.ts';
 import { anonymousRecords, anonymousRecordsOf, mountOfEntry } from './anonymous-records.ts';
+import { fileMountsOf } from './file-volumes.ts';
 import { mountsRecordOf, writtenTargetsOf } from './stored.ts';
 
 /** Undefined once a user has removed the volume. */
@@ -58,7 +59,7 @@ export function keptSlotsOf(view: View, service: Service): readonly number[] {
 
 /** All mounts of a task that can have a volume record. */
 export function volumeMountsOf(view: View, task: Claimant): readonly Mount[] {
-  const kept = keptMountsOf(view, task);
+  const kept = [...keptMountsOf(view, task), ...fileMountsOf(view, task)];
   return kept.length === 0 ? localVolumesOf(task.spec) : [...localVolumesOf(task.spec), ...kept];
 }
 

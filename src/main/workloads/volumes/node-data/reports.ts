@@ -23,6 +23,8 @@ import type { Transaction } from '../../../cluster/store/transaction.ts';
 import type { TaskRow } from '../../../cluster/store/view.ts';
 import { claimantOf } from '../bindings.ts';
 import { afterStart, bindsOf, pathOf, writeBindRecord } from './binds.ts';
+import { isSameMachine } from '../machines.ts';
+import { restoredOver } from './file-copies.ts';
 import { noteDatabases } from './databases.ts';
 import { forgetFormerCopies } from './former-files.ts';
 import { noteKeptFiles } from './kept-files.ts';
@@ -163,14 +165,10 @@ function believeChangedFiles(
     if (file === undefined || path === undefined) return [];
     const { secretId } = file;
     const old = known.find((copy) => copy.secretId === secretId && copy.nodeId === nodeId);
-    return {
-      secretId,
-      nodeId,
-      path,
-      since: timestampOf(nowMs),
-      ...old,
-      key,
-    };
+    // On the node of a restore, the file is the restored one.
+    const home = old && restoredOver(tx, old)?.home;
+    const isRestored = home !== undefined && isSameMachine(tx, home.nodeId, nodeId);
+    return { secretId, nodeId, path, since: timestampOf(nowMs), ...(!isRestored && old), key };
   });
   const others = known.filter(
     (copy) => copy.nodeId !== nodeId || added.every(({ secretId }) => secretId !== copy.secretId),

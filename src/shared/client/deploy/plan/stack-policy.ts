@@ -3,6 +3,8 @@ import { deepEqual } from '../../../kit/deep-equal.ts';
 import { singleLine } from '../../../kit/message-lines.ts';
 import { hasHooks } from '../../../model/backups/backup-hooks.ts';
 import { type DataUse, dataText, declaredSpecData } from '../../../model/data/data.ts';
+import { canStayWithFiles } from '../../../model/data/data-sharing.ts';
+import { managersShareFiles } from '../compose/compose-mounts.ts';
 import { type KeptFile, keptVersionsOf } from '../../../model/data/mount-labels.ts';
 import { ANONYMOUS, bindModeOf } from '../../../model/data/node-data.ts';
 import {
@@ -77,25 +79,30 @@ function* missedData(draft: Draft): Iterable<string> {
   }
 }
 
-/** The specs get their files' labels later in the plan. Other files than state files are mostly configuration (BIND32). */
+/** The specs get their files' labels later in the plan. Of other files than state files, most are never written (BIND32). */
 function* missedFiles({ desired }: Draft): Iterable<string> {
   const { stackPolicy, volumeProtections = [], mountOptions = [] } = desired;
   const all = [stackPolicy, ...volumeProtections].map((each) => each?.settings);
-  if (!all.some((settings) => settings?.backup ?? settings?.copies?.count)) return;
+  const hasBlock = stackPolicy?.settings?.backup !== undefined;
+  if (!all.some((settings) => settings?.copies?.count || (settings?.backup && !hasBlock))) return;
   for (const { name, writes, isState } of mountOptions.flatMap(({ file }) => file?.kept ?? [])) {
     if (!writes || !isState || isSkipped(stackPolicy, name)) continue;
     yield (
-      `the stack's backups and copies do not include file ${singleLine(name)}: it is a single file. If the service writes to it, ` +
+      `the stack's ${hasBlock ? '' : 'backups and '}copies do not include file ${singleLine(name)}: it is a single file. If the service writes to it, ` +
       'keep it in a mounted directory; otherwise add ":ro". Once it is written, "skein problems" says how to keep its contents'
     );
   }
 }
 
 const omitted = (
+  draft: Draft,
   policy: StackPolicy | undefined,
   spec: ServiceSpec,
   files: readonly KeptFile[],
-): readonly string[] => [...omittedPaths(policy, spec), ...omittedFiles(policy, spec, files)];
+): readonly string[] => [
+  ...omittedPaths(policy, spec),
+  ...(canStayWithFiles(spec) && managersShareFiles(draft) ? [] : omittedFiles(policy, spec, files)),
+];
 
 /** A gap that the stack already has is a problem instead, so that the stack still deploys (VAPI85). */
 export function refuseOmissions(draft: Draft): void {
@@ -104,14 +111,14 @@ export function refuseOmissions(draft: Draft): void {
   const known = new Set(
     draft
       .owned(current.services)
-      .flatMap(({ spec }) => omitted(current.stackPolicy, spec, keptVersionsOf(spec.task))),
+      .flatMap(({ spec }) => omitted(draft, current.stackPolicy, spec, keptVersionsOf(spec.task))),
   );
   const options = Map.groupBy(desired.mountOptions ?? [], ({ service }) => service);
   for (const spec of [...desired.services, ...(desired.selection?.others ?? [])]) {
     const files =
       options.get(spec.annotations.name)?.flatMap(({ file }) => file?.kept ?? []) ??
       keptVersionsOf(spec.task);
-    const paths = [...new Set(omitted(policy, spec, files)).difference(known)];
+    const paths = [...new Set(omitted(draft, policy, spec, files)).difference(known)];
     if (paths.length === 0) continue;
     draft.refuseThat(
       'conflict',

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { test } from 'node:test';
 import { Random } from '../../../../../shared/kit/random.ts';
-import { applyLog } from './apply-log.ts';
+import { applyLog } from '../../../../../shared/host/sqlite-log.ts';
 
 const WAL = 'PRAGMA journal_mode=WAL';
 const UPDATE = 'UPDATE t SET a=randomblob(3000)';

@@ -25,7 +25,8 @@ import {
 import type { FileMount } from '../mounts.ts';
 import type { Inspected } from '../named-container.ts';
 import type { DockerParts } from '../parts.ts';
-import { applyLog } from './apply-log.ts';
+import { takeRestoredFiles } from '../restored-files.ts';
+import { applyLog } from '../../../../../shared/host/sqlite-log.ts';
 import { databaseUseOf, hasCommitted, readLog, TIME_SLACK_MS } from './container-logs.ts';
 
 const LOG_BYTES_MAX = 2 ** 31;
@@ -98,13 +99,14 @@ export class SqliteRecovery {
     this.#taskId = taskId;
   }
 
-  /** Starts the container once its databases are whole. */
+  /** Starts the container once its files are restored, and its databases are whole. */
   async starting(
     task: Task,
     id: string,
     files: readonly FileMount[],
     start: () => Promise<unknown>,
   ): Promise<void> {
+    await takeRestoredFiles(this.#parts.docker, task, files);
     const databases = files.filter(({ isShared, source }) => isShared && headerOf(source));
     const isJob =
       MIGRATION_LABEL in task.annotations.labels ||
