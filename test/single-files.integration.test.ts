@@ -23,6 +23,8 @@ import { updateMountsRecord } from '../src/main/workloads/volumes/node-data/stor
 import { apply } from '../src/shared/client/deploy/apply/apply.ts';
 import { withProductionFiles } from '../src/shared/client/deploy/rollback/production-files.ts';
 import { claimantOfSlot, type DataKind, possibleDataUses } from '../src/shared/model/data/data.ts';
+import { FILES_LABEL } from '../src/shared/model/data/data-sharing.ts';
+import { withServiceLabel } from '../src/shared/model/services/job-runs.ts';
 import { GROUP_CONSTRAINTS_LABEL } from '../src/shared/model/data/data-groups.ts';
 import { keptVersionsOf, OWNER_LABEL } from '../src/shared/model/data/mount-labels.ts';
 import { containerOf } from '../src/shared/spec/edit.ts';
@@ -147,7 +149,7 @@ for (const [what, f, mount, isGroup] of [
   ['a database', SQLITE, './f:/f', true],
   ['an empty file', '', './f:/f', true],
   ['a read-only database', SQLITE, './f:/f:ro', false],
-  ['a configuration file', 'a = 1', './f:/f', false],
+  ['a configuration file', 'a = 1', './f:/f', true],
 ] as const) {
   test(`[DATA9] ${what} ${isGroup ? 'connects' : 'does not connect'} the services that mount it`, async (t) => {
     const { checkout, store } = await open(t);
@@ -381,15 +383,48 @@ test('[BIND32] the plan names a state file beside a volume with its own backups'
   assert.deepEqual(output.match(/(?<=do not include )[^:]+/g), ['file ./f']);
 });
 
-test("[VAPI85] a state file beside the stack's backups is refused unless it is skipped", async (t) => {
+test("[VAPI85] only a state file that each node has is refused beside the stack's backups, unless it is skipped", async (t) => {
   const { deploy } = (await open(t)).checkout({ f: `${SQLITE}rows`, conf: 'a' });
-  const web = { volumes: ['./f:/f', './conf:/conf'] };
+  const shared = { volumes: ['./f:/f', './conf:/conf'] };
   const withBackup = (skip: string[]) =>
-    deploy(web, {}, {}, { 'x-skein': { backup: { to: 'vault', schedule: '@daily', skip } } });
-  await deploy(web);
+    deploy({ ...shared, deploy: { mode: 'global' } }, {}, {}, { 'x-skein': { backup: { to: 'vault', schedule: '@daily', skip } } });
   await assert.rejects(withBackup([]), /shop_web can write to \.\/f .*"skip: \[\.\/f\]"/);
   assert.doesNotMatch(await withBackup(['./f']), /do not include/);
   await assert.rejects(withBackup([]), /can write to \.\/f/);
+  const other = (await open(t)).checkout({ f: `${SQLITE}rows`, conf: 'a' });
+  const top = { 'x-skein': { backup: { to: 'vault', schedule: '@daily' } } };
+  assert.doesNotMatch(await other.deploy(shared, {}, {}, top), /do not include/);
+});
+
+test('[MNG53] a plan says that replicas share any writable file, and asks before it separates them', async (t) => {
+  const { deploy } = (await open(t)).checkout({ f: '{"users": []}' });
+  const apart = { replicas: 2, placement: { max_replicas_per_node: 1 } };
+  assert.match(
+    await deploy({ ...MOUNT, deploy: { replicas: 2 } }),
+    /its replicas share file \.\/f, so they run on one node; .*":ro" lets them spread/,
+  );
+  await assert.rejects(deploy({ ...MOUNT, deploy: apart }), /dangerous/);
+  assert.match(
+    await deploy({ ...MOUNT, deploy: apart, 'x-skein': { bind_mounts: 'unpinned' } }),
+    /its tasks do not share file \.\/f across nodes/,
+  );
+  assert.doesNotMatch(await deploy({ volumes: ['./f:/f:ro'], deploy: apart }), /share file/);
+  const global = (await open(t)).checkout({ f: 'a = 1' });
+  assert.match(await global.deploy({ ...MOUNT, deploy: { mode: 'global' } }), /each node has its own/);
+});
+
+test('[BIND45] the file of a service from version 0.8 becomes data only with its next change', async (t) => {
+  const { checkout, store, service, reportWrite, homes } = await open(t);
+  const { deploy } = checkout({ f: 'a = 1' });
+  await deploy();
+  const { spec, ...rest } = service();
+  const older = withServiceLabel(spec, FILES_LABEL, undefined);
+  await store.update((tx) => tx.services.update({ ...rest, spec: older }));
+  await reportWrite();
+  assert.match(await deploy(), /^nothing to change/);
+  assert.deepEqual(homes(), [['a', false]]);
+  assert.match(await deploy({ ...MOUNT, image: 'b' }), /file \.\/f now counts as data/);
+  assert.deepEqual(homes(), [['a', true]]);
 });
 
 test('[BIND32] a restore names a written file, and the first step of its advice keeps the file', async (t) => {

@@ -8,7 +8,7 @@ import {
   GROUP_LABEL,
   ONE_HOST_LABEL,
 } from '../../../../shared/model/data/data-groups.ts';
-import { DATA_LABEL, SHARED } from '../../../../shared/model/data/data-sharing.ts';
+import { DATA_LABEL, FILES_LABEL, SHARED } from '../../../../shared/model/data/data-sharing.ts';
 import { mountsOf } from '../../../../shared/model/tasks/docker-socket.ts';
 import type { PathState } from '../../../../shared/model/data/host-paths.ts';
 import { mountLabelKey } from '../../../../shared/model/data/mount-labels.ts';
@@ -38,6 +38,13 @@ import {
 } from '../../../workloads/volumes/node-data/stored.ts';
 import { PlacementCluster } from '../placement/testing/cluster.ts';
 import { BindMounts } from './bind-mounts.ts';
+import { fileVolumes } from './file-volumes.ts';
+import { stackPolicyName } from '../../../../shared/model/data/stack-policy.ts';
+import { STACK_LABEL } from '../../../../shared/model/stack-names.ts';
+import { StackCoverage, VolumeSettings } from '../../../../shared/wire/gen/volume_records.ts';
+import { listVolumes } from '../../../workloads/volumes/listing.ts';
+import { filePathOf } from '../../../workloads/volumes/node-data/file-volumes.ts';
+import { updatePolicy, volumeRecords } from '../../../workloads/volumes/stored.ts';
 import { taskPinOf } from './task-pin.ts';
 import { WaitingTasks } from './waiting-tasks.ts';
 import { Calls } from '../../dispatcher/testing/calls.ts';
@@ -94,6 +101,7 @@ async function open(disks: Record<string, PathState> = {}) {
   const plugins = [
     { type: FACTS.runtime, name: 'docker' },
     { type: FACTS.mounts, name: 'paths' },
+    { type: FACTS.mounts, name: 'file-volumes' },
   ];
   for (const id of ['a', 'b', 'c'])
     await cluster.node(id, { description: { hostname: id, engine: { plugins } } });
@@ -105,7 +113,7 @@ async function open(disks: Record<string, PathState> = {}) {
       new Map(nodes.map(({ id }) => [id, disks[`${id} ${path}`] ?? 'missing']));
     return Promise.resolve(new Map(wanted.map((path) => [path, states(path)])));
   });
-  await cluster.lead({ holders: () => [], paths }, (leading) => [new BindMounts(leading)]);
+  await cluster.lead({ holders: () => [], paths }, (leading) => [new BindMounts(leading), fileVolumes(leading)]);
   /** The task's node with the paths that it creates, or why the task waits. */
   const outcome = async (id: string): Promise<string> => {
     await cluster.until((view) => {
@@ -432,6 +440,61 @@ for (const node of ['a', 'b', 'c']) {
     assert.equal((await lab.deploy(specOf('web', [], { file, labels: group }))).outcome, node);
   });
 }
+
+const SHARING = { [DATA_LABEL]: SHARED, [FILES_LABEL]: 'true', [STACK_LABEL]: 'shop' };
+const USERS = { file: ['rw:./users.json', 'v1'], labels: SHARING } as const;
+
+test('[BIND30] the tasks of any writable file share a node, and fail over together until they write', async () => {
+  await using lab = await open();
+  const replicas = async () => {
+    const ids = await lab.cluster.tasks('web', 3);
+    const [node = '', ...others] = new Set(await Promise.all(ids.map(lab.outcome)));
+    assert.deepEqual(others, []);
+    return { ids, node };
+  };
+  await lab.define(specOf('agent', [], { ...USERS, replicas: 'global' }));
+  assert.equal((await lab.place('agent', 'c')).outcome, 'c');
+  await lab.define(specOf('web', [], { ...USERS, replicas: 3 }));
+  const first = await replicas();
+  await Promise.all([...first.ids.map(lab.end), lab.down(first.node)]);
+  const second = await replicas();
+  assert.match(second.node, /^[abc]$/);
+  await lab.changeFile(second.ids[0]!);
+  await lab.down(second.node);
+  assert.match((await lab.place('web')).outcome, /file \.\/users\.json, which is on node/);
+});
+
+test('[BIND42] [BIND43] [BIND44] a written file gets a volume for its backups, and its task follows a restore', async () => {
+  await using lab = await open();
+  const { store } = lab.cluster;
+  const records = () => store.view((view) => volumeRecords.all(view));
+  const first = await lab.deploy(specOf('web', [], USERS));
+  await lab.start(first.id);
+  const settings = VolumeSettings.create({ backup: { to: 'vault' }, copies: { count: 1 } });
+  const policy = { settings, coverage: StackCoverage.create() };
+  await store.update((tx) => updatePolicy(tx, stackPolicyName('shop'), policy, realEnv.newId));
+  await lab.cluster.turn();
+  assert.deepEqual(records(), []);
+  await lab.changeFile(first.id);
+  await lab.cluster.until((view) => volumeRecords.all(view).length > 0);
+  const { id, value } = records()[0]!;
+  const listed = store.view((view) => listVolumes(view, () => undefined))[0]!;
+  assert.deepEqual(
+    [listed.hostname, listed.usedBy, listed.settings?.backup?.to, listed.settings?.copies],
+    [first.outcome, ['web'], 'vault', undefined],
+  );
+  assert.equal(store.view((view) => filePathOf(view, value)), '/state/f');
+  assert.equal(store.view((view) => guardedTask(view, view.tasks.get(first.id)!)), undefined);
+
+  await Promise.all([lab.end(first.id), lab.down(first.outcome)]);
+  const nodeId = first.outcome === 'a' ? 'b' : 'a';
+  const at = timestampOf(Date.now() + 1);
+  const restored = { home: { nodeId, hostname: nodeId }, rewinds: [{ at, to: at, epoch: 1 }] };
+  await store.update((tx) => volumeRecords.update(tx, id, { ...value, ...restored, epoch: 2 }));
+  // The lost node's report comes again when it returns.
+  await lab.changeFile(first.id);
+  assert.equal((await lab.place('web')).outcome, nodeId);
+});
 
 test('[BIND30] a task that waits for a silent node says that its file may still change', async () => {
   await using lab = await open();

@@ -5,6 +5,7 @@ import { timestampOf } from '../../../../shared/model/time.ts';
 import { StoredBackupTarget, type VolumeBackupState } from '../../../../shared/wire/gen/backups.ts';
 import { FileCopy } from '../../../../shared/wire/gen/mounts.ts';
 import { stackPolicyName } from '../../../../shared/model/data/stack-policy.ts';
+import { fileVolumeName } from '../../../../shared/model/data/file-volumes.ts';
 import { BIND_LABEL } from '../../../../shared/model/data/node-data.ts';
 import { Node, Secret, Service, Task } from '../../../../shared/wire/gen/objects.ts';
 import type { ServiceSpec } from '../../../../shared/wire/gen/specs.ts';
@@ -329,12 +330,19 @@ const withBlock = (settings: Init<VolumeSettings> = BOTH) =>
 
 test('[BIND17] a written file is a problem if its stack has backups or copies', async () => {
   const listed = /^backup-partial: .* not include file \.\/f.*cp web -- -p \/f .*$/;
-  for (const options of [
-    {},
-    { file: 'rw' },
-    { isWritten: false, sent: 'SQLite format 3\0\0\0\u0002' },
-  ])
+  for (const options of [{}, { file: 'rw' }])
     assert.match(await fileProblems(await withBlock(), options), listed);
+  const inWalMode = { isWritten: false, sent: 'SQLite format 3\0\0\0\u0002' };
+  assert.match(await fileProblems(await withBlock(), inWalMode), /^copy-partial: /);
+  for (const [settings, expected] of [
+    [{ backup: DAILY }, /^(?!.*-partial)/s],
+    [BOTH, /copy-partial: its stack's copies do not include file/],
+  ] as const) {
+    const lab = await withBlock(settings);
+    const name = fileVolumeName('shop', './f');
+    await lab.track({ name, source: name, stack: 'shop' });
+    assert.match(await fileProblems(lab), expected);
+  }
   assert.match(await fileProblems(await withBlock({ copies: { count: 1 } })), /^copy-partial: /);
   for (const [stack, expected] of [
     ['shop', listed],
