@@ -28,6 +28,7 @@ const PINNED: Readonly<Record<On, readonly string[]>> = {
     'com.skein.peer',
     'com.skein.pull',
     'com.skein.rebalance',
+    'com.skein.shared-files',
     'com.skein.restart-default',
     'com.skein.runtime=docker',
     'com.skein.runtime=simulated',

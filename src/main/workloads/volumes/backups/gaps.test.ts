@@ -315,7 +315,8 @@ async function fileProblems(
     secrets: [{ secretId: 'f', target: { case: 'file', value: { name: '/f' } } }],
   } as const;
   const annotations = { name: 'web', labels: { 'com.docker.stack.namespace': 'shop', ...labels } };
-  const spec = { annotations, task: { runtime: { case: 'container', value } } } as const;
+  const mode = { case: 'replicated', value: { replicas: 1n } } as const;
+  const spec = { annotations, mode, task: { runtime: { case: 'container', value } } } as const;
   const changedFiles = isWritten ? [FileCopy.create({ secretId: 'f', nodeId: 'a' })] : [];
   await lab.write((tx) => {
     tx.secrets.create(Secret.create({ id: 'f', spec: { annotations, data: Buffer.from(sent) } }));

@@ -13,6 +13,7 @@ import {
 import {
   concurrencyOf,
   DATA_LABEL,
+  FILES_LABEL,
   replicasShare,
   SHARED,
   sharesData,
@@ -78,6 +79,8 @@ export class DataDefaults {
   readonly #written: ReadonlySet<string>;
   /** By the name of the service. */
   readonly #labels = new Map<string, Labels>();
+  /** The names of the services that may share their data. */
+  readonly #sharing = new Set<string>();
   readonly #groups = new Map<string, readonly ServiceSpec[]>();
   /** The members of groups that need one host share the lines that are not printed yet. */
   readonly #hostLines = new Map<string, string[]>();
@@ -102,6 +105,7 @@ export class DataDefaults {
     if (desired.owner.label !== DOCKER_LABEL) return;
     const sharing = services.filter((spec) => this.#mayShare(spec));
     for (const spec of sharing) {
+      this.#sharing.add(spec.annotations.name);
       if (writesSharableData(spec.task))
         this.#labels.set(spec.annotations.name, { [DATA_LABEL]: SHARED });
     }
@@ -281,7 +285,9 @@ export class DataDefaults {
   }
 
   labelled(spec: ServiceSpec): ServiceSpec {
-    const labels = this.#labels.get(spec.annotations.name) ?? {};
+    const { name, labels: own } = spec.annotations;
+    const hasFiles = FILES_LABEL in own && this.#sharing.has(name);
+    const labels = { ...(hasFiles && { [DATA_LABEL]: SHARED }), ...this.#labels.get(name) };
     const ofStack =
       DATA_LABEL in labels && !this.isRegrouped(spec)
         ? constraintsOfAll(this.#stack.companionsOf(spec))
