@@ -387,7 +387,12 @@ test("[VAPI85] only a state file that each node has is refused beside the stack'
   const { deploy } = (await open(t)).checkout({ f: `${SQLITE}rows`, conf: 'a' });
   const shared = { volumes: ['./f:/f', './conf:/conf'] };
   const withBackup = (skip: string[]) =>
-    deploy({ ...shared, deploy: { mode: 'global' } }, {}, {}, { 'x-skein': { backup: { to: 'vault', schedule: '@daily', skip } } });
+    deploy(
+      { ...shared, deploy: { mode: 'global' } },
+      {},
+      {},
+      { 'x-skein': { backup: { to: 'vault', schedule: '@daily', skip } } },
+    );
   await assert.rejects(withBackup([]), /shop_web can write to \.\/f .*"skip: \[\.\/f\]"/);
   assert.doesNotMatch(await withBackup(['./f']), /do not include/);
   await assert.rejects(withBackup([]), /can write to \.\/f/);
@@ -410,7 +415,10 @@ test('[MNG53] a plan says that replicas share any writable file, and asks before
   );
   assert.doesNotMatch(await deploy({ volumes: ['./f:/f:ro'], deploy: apart }), /share file/);
   const global = (await open(t)).checkout({ f: 'a = 1' });
-  assert.match(await global.deploy({ ...MOUNT, deploy: { mode: 'global' } }), /each node has its own/);
+  assert.match(
+    await global.deploy({ ...MOUNT, deploy: { mode: 'global' } }),
+    /each node has its own/,
+  );
 });
 
 test('[BIND45] the file of a service from version 0.8 becomes data only with its next change', async (t) => {

@@ -28,10 +28,7 @@ async function createForFile(
   return volume;
 }
 
-export async function ownData(
-  { engine, markersDir }: Home,
-  ref: VolumeRef,
-): Promise<EngineVolume> {
+export async function ownData({ engine, markersDir }: Home, ref: VolumeRef): Promise<EngineVolume> {
   const { name, recordId, epoch } = ref;
   const volume = (await engine.find(name)) ?? (await createForFile(engine, ref));
   if (volume === undefined) throw new Error(`volume ${name} is missing`);

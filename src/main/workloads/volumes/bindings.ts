@@ -165,7 +165,9 @@ export const writtenNamesOf = (view: View, row: TaskRow): string[] => [
     kind === 'volume' && writes && scope !== 'task' ? name : [],
   ),
   ...keptMountsOf(view, claimantOf(row)).map(({ source }) => source),
-  ...fileMountsOf(view, claimantOf(row)).flatMap(({ source, readonly }) => (readonly ? [] : source)),
+  ...fileMountsOf(view, claimantOf(row)).flatMap(({ source, readonly }) =>
+    readonly ? [] : source,
+  ),
 ];
 
 /** The slots of a service that keep a volume which its other slots do not have. */

@@ -5,7 +5,14 @@ import {
   keepsReplicasApart,
   replicasShare,
 } from '../../model/data/data-sharing.ts';
-import { dataText, type DataUse, isOnNode, isSameData, isWithin, possibleSpecData } from '../../model/data/data.ts';
+import {
+  dataText,
+  type DataUse,
+  isOnNode,
+  isSameData,
+  isWithin,
+  possibleSpecData,
+} from '../../model/data/data.ts';
 import { connectsServices } from '../../model/data/data-groups.ts';
 import { startedSpec } from '../../model/stopped.ts';
 import { bindModeOf } from '../../model/data/node-data.ts';
@@ -169,7 +176,11 @@ function* departed(update: Update): Iterable<Finding> {
         `the next tasks of service ${after.name} share ${dataText(use)} on one node. What its replicas have ` +
         'written on other nodes stays there, and is not merged';
       yield left(update, use, text);
-    } else if (isOnNode(use) && displacesTask(update) && homeOf(facts, before, use)?.stays !== true) {
+    } else if (
+      isOnNode(use) &&
+      displacesTask(update) &&
+      homeOf(facts, before, use)?.stays !== true
+    ) {
       if (handMadeNodesOf(facts, after.spec, use).length > 0) continue;
       yield left(
         update,

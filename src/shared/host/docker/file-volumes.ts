@@ -1,6 +1,16 @@
 /** Carries a written single file into its volume, and back out of it (DOC158, DOC159). */
 import { createReadStream, existsSync } from 'node:fs';
-import { chmod, chown, copyFile, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises';
+import {
+  chmod,
+  chown,
+  copyFile,
+  readdir,
+  readFile,
+  rename,
+  rm,
+  stat,
+  writeFile,
+} from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { parseFileVolume } from '../../model/data/file-volumes.ts';
 import { ifExists, isEmpty, syncDirectory, writeFileAtomic } from '../files.ts';

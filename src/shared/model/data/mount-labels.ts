@@ -88,6 +88,7 @@ export function keptVersionsOf(spec: TaskSpec): readonly KeptVersion[] {
  * - `paths`: it sees its engine's file system, so it can examine paths.
  * - `files`: it also runs as root, so it applies the label `file` in full.
  * - `file-copies`: it can give a changed file to the leader, take one, and delete one.
+ * - `file-volumes`: it can back up and restore a changed file.
  * - `previews`: it can say what a sent archive would change in a volume.
  * - `layers`: a restarted task gets the files that its last container wrote outside its mounts.
  * - `selinux`: its host enforces SELinux on containers.
@@ -97,6 +98,7 @@ export type MountAbility =
   | 'paths'
   | 'files'
   | 'file-copies'
+  | 'file-volumes'
   | 'previews'
   | 'layers'
   | 'selinux';

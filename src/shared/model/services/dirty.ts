@@ -9,7 +9,7 @@ import { RestartPolicyRestartCondition, TaskState } from '../../wire/gen/types.t
 import { hasComposeDefaults } from '../compose-defaults.ts';
 import { constraintTest } from '../placement/constraints.ts';
 import { replicasShare, sharesData } from '../data/data-sharing.ts';
-import { declaredSpecData } from '../data/data.ts';
+import { possibleSpecData } from '../data/data.ts';
 import { isWaitOutdated } from '../readiness.ts';
 
 /** What is compared of a task; a row of the task table is one, and decodes only when it must. */
@@ -115,7 +115,7 @@ function fitTest({ placement }: TaskSpec): (node: Node | undefined) => boolean {
 function changesSharing(spec: ServiceSpec, { placement }: TaskSpec): boolean {
   if (!sharesData(spec)) return false;
   const before = { ...spec, task: { ...spec.task, placement } };
-  return declaredSpecData(spec).some(
+  return possibleSpecData(spec).some(
     (use) => replicasShare(spec, use) !== replicasShare(before, use),
   );
 }

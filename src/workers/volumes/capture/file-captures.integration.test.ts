@@ -77,8 +77,7 @@ for (const mode of ['wal', 'delete']) {
 test('[DOC159] a restored file replaces the mounted one in place and once, and that one is kept', async (t) => {
   const { path, dataPath, capture, addWriter } = open(t);
   const { ino } = fs.statSync(path);
-  const replaced = (): string[] =>
-    fs.globSync(`${path}.replaced-*`).map((each) => textOf(each));
+  const replaced = (): string[] => fs.globSync(`${path}.replaced-*`).map((each) => textOf(each));
   const restore = async (text: string): Promise<void> => {
     fs.writeFileSync(join(dataPath, 'app.db'), text, { mode: 0o600 });
     await takeRestored(dataPath, path);

@@ -155,9 +155,13 @@ function containerFor(
 const groupLabels = ({ spec }: Service): Annotations['labels'] =>
   Object.fromEntries(
     Object.entries(spec.annotations.labels).filter(([key]) =>
-      [DATA_LABEL, FILES_LABEL, GROUP_LABEL, GROUP_CONSTRAINTS_LABEL, GROUP_RESERVATIONS_LABEL].some(
-        (each) => each === key,
-      ),
+      [
+        DATA_LABEL,
+        FILES_LABEL,
+        GROUP_LABEL,
+        GROUP_CONSTRAINTS_LABEL,
+        GROUP_RESERVATIONS_LABEL,
+      ].some((each) => each === key),
     ),
   );
 

@@ -5,7 +5,13 @@ import {
   groupNameOf,
   nodesOfGroup,
 } from '../../../../shared/model/data/data-groups.ts';
-import { type Claimant, claimantOfSlot, type DataUse, isSameData, possibleDataUses } from '../../../../shared/model/data/data.ts';
+import {
+  type Claimant,
+  claimantOfSlot,
+  type DataUse,
+  isSameData,
+  possibleDataUses,
+} from '../../../../shared/model/data/data.ts';
 import { replicasShare } from '../../../../shared/model/data/data-sharing.ts';
 import { isAvailable } from '../../../../shared/model/nodes/node-status.ts';
 import { CAUSE_WORDS } from '../../../../shared/model/tasks/task-cause.ts';

@@ -113,7 +113,10 @@ async function open(disks: Record<string, PathState> = {}) {
       new Map(nodes.map(({ id }) => [id, disks[`${id} ${path}`] ?? 'missing']));
     return Promise.resolve(new Map(wanted.map((path) => [path, states(path)])));
   });
-  await cluster.lead({ holders: () => [], paths }, (leading) => [new BindMounts(leading), fileVolumes(leading)]);
+  await cluster.lead({ holders: () => [], paths }, (leading) => [
+    new BindMounts(leading),
+    fileVolumes(leading),
+  ]);
   /** The task's node with the paths that it creates, or why the task waits. */
   const outcome = async (id: string): Promise<string> => {
     await cluster.until((view) => {
@@ -483,8 +486,14 @@ test('[BIND42] [BIND43] [BIND44] a written file gets a volume for its backups, a
     [listed.hostname, listed.usedBy, listed.settings?.backup?.to, listed.settings?.copies],
     [first.outcome, ['web'], 'vault', undefined],
   );
-  assert.equal(store.view((view) => filePathOf(view, value)), '/state/f');
-  assert.equal(store.view((view) => guardedTask(view, view.tasks.get(first.id)!)), undefined);
+  assert.equal(
+    store.view((view) => filePathOf(view, value)),
+    '/state/f',
+  );
+  assert.equal(
+    store.view((view) => guardedTask(view, view.tasks.get(first.id)!)),
+    undefined,
+  );
 
   await Promise.all([lab.end(first.id), lab.down(first.outcome)]);
   const nodeId = first.outcome === 'a' ? 'b' : 'a';

@@ -67,7 +67,7 @@ export class WaitingTasks {
     const mounts = localVolumesOf(spec);
     const files = keptVersionsOf(spec);
     const hasBinds = dataBindsOf(spec).length + files.length > 0;
-    const followsTasks = this.#followsTasks(row) || files.some(({ isState }) => isState);
+    const followsTasks = this.#followsTasks(row) || files.length > 0;
     const claimant = claimantOf(row);
     const names = mounts.flatMap(({ source }) => [source, volumeNameOf(source, claimant).name]);
     const pin = this.#store.view((view) => this.#pinOf(view, row));

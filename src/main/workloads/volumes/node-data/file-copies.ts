@@ -14,7 +14,11 @@ import type { VolumeRecord } from '../../../../shared/wire/gen/volume_records.ts
 import { volumeRecords } from '../stored.ts';
 import { serviceMountsRecords } from './stored.ts';
 import { constraintTest } from '../../../../shared/model/placement/constraints.ts';
-import { canStayWithFiles, concurrencyOf, sharesFile } from '../../../../shared/model/data/data-sharing.ts';
+import {
+  canStayWithFiles,
+  concurrencyOf,
+  sharesFile,
+} from '../../../../shared/model/data/data-sharing.ts';
 import { BIND_LABEL } from '../../../../shared/model/data/node-data.ts';
 
 /** The file's volume, if a restore has replaced this copy since it was recorded (BIND44). */

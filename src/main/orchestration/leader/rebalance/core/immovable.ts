@@ -1,10 +1,15 @@
 /** Which services are never moved, by their spec and update status alone. */
-import { concurrencyOf, mayOverlap, replicasShare } from '../../../../../shared/model/data/data-sharing.ts';
+import {
+  concurrencyOf,
+  mayOverlap,
+  replicasShare,
+} from '../../../../../shared/model/data/data-sharing.ts';
 import {
   type DataUse,
   hostPathOf,
   isNamedVolume,
-  declaredSpecData, possibleSpecData,
+  declaredSpecData,
+  possibleSpecData,
 } from '../../../../../shared/model/data/data.ts';
 import { mountsOf } from '../../../../../shared/model/tasks/docker-socket.ts';
 import { hostNeedsOf } from '../../../../../shared/model/placement/host-needs.ts';
