@@ -245,7 +245,7 @@ test('[BIND13] replacing a written file that Git does not ignore is dangerous', 
   await checkout({ '.gitignore': '', f: '{}' }).deploy();
   await checkout({ '.gitignore': '', f: 'unwritten' }).deploy();
   await reportWrite();
-  assert.deepEqual(homes(), [['a', false]]);
+  assert.deepEqual(homes(), [['a', true]]);
   await assert.rejects(checkout({ '.gitignore': '', f: 'next' }).deploy(), /dangerous/);
 });
 

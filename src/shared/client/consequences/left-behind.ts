@@ -108,7 +108,8 @@ const separateFilesOf = (spec: ServiceSpec): readonly DataUse[] =>
     ? possibleSpecData(spec).filter(({ kind, writes }) => kind === 'file' && writes)
     : [];
 
-function* splitFiles(update: Update): Iterable<Finding> {
+/** Also for a file that is not written yet, and so is none of the service's data. */
+export function* splitFiles(update: Update): Iterable<Finding> {
   const { before, after } = update;
   const known = before && separateFilesOf(startedSpec(before.spec));
   for (const use of newAmong(separateFilesOf(after.spec), known)) {
@@ -214,4 +215,4 @@ function* unprotected(update: Update): Iterable<Finding> {
 }
 
 export const leftBehind = (update: Update): Finding[] =>
-  [unmounted, split, splitFiles, departed, unprotected].flatMap((rule) => Array.from(rule(update)));
+  [unmounted, split, departed, unprotected].flatMap((rule) => Array.from(rule(update)));
