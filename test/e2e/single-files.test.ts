@@ -119,6 +119,26 @@ test('single files are sent and protected', { skip: whyNoLaptop() }, async (t) =
     );
   });
 
+  await t.test(
+    "[BIND42] [DOC159] the stack's backups and restores have the written files",
+    async () => {
+      await server.sh('mkdir -p /srv/vault');
+      await laptop.sh(`echo for-this-test-only >passphrase
+      ./skein backup target create vault /srv/vault --passphrase-file passphrase`);
+      await deploy(`${fileOf(3, '"./database:/database"')}x-skein: { backup: { to: vault } }`);
+      const before = await inside('web', 'cat /app.ini');
+      await skein('backup', 'create', 'app');
+      await inside('web', 'echo lost >>/data/app.db; echo lost >/app.ini');
+      await skein('backup', 'restore', 'app', '--yes');
+      await until(
+        'the file is restored',
+        120_000,
+        async () => (await inside('web', 'cat /app.ini')) === before,
+      );
+      assert.match(await rows(), /^start-1 stop-1 (?!.*lost)/);
+    },
+  );
+
   await t.test('[BIND38] a drain copies written files with their modes and owners', async () => {
     await skein('service', 'rm', 'app_large');
     const other = await addServer('h2', 'redis');
