@@ -3442,9 +3442,10 @@ export type NodeBackupVolume = {
   readonly keep: VolumeRetention;
   readonly exclude: readonly string[];
   readonly siblingIds: readonly string[];
+  readonly filePath: string;
 };
 
-const KNOWN_NodeBackupVolume: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7]);
+const KNOWN_NodeBackupVolume: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8]);
 export const NodeBackupVolume: Codec<NodeBackupVolume> = {
   name: 'skein.v1.NodeBackupVolume',
   create(init: Init<NodeBackupVolume> = {}): NodeBackupVolume {
@@ -3456,12 +3457,17 @@ export const NodeBackupVolume: Codec<NodeBackupVolume> = {
       keep: VolumeRetention.create(init.keep),
       exclude: [...(init.exclude ?? [])],
       siblingIds: [...(init.siblingIds ?? [])],
+      filePath: init.filePath ?? '',
     };
   },
   encode: (message) => encodeWith(NodeBackupVolume.write, message),
   decode: (bytes) => decodeWith('skein.v1.NodeBackupVolume', NodeBackupVolume.read, bytes),
   write(w: Writer, m: NodeBackupVolume): void {
     let mark = 0;
+    if (m.filePath !== '') {
+      w.string(m.filePath);
+      w.varint(66);
+    }
     for (let i = m.siblingIds.length - 1; i >= 0; i -= 1) {
       w.string(m.siblingIds[i]!);
       w.varint(58);
@@ -3500,6 +3506,7 @@ export const NodeBackupVolume: Codec<NodeBackupVolume> = {
     let _keep: VolumeRetention | undefined;
     const _exclude: string[] = [];
     const _siblingIds: string[] = [];
+    let _filePath: string = '';
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -3526,6 +3533,9 @@ export const NodeBackupVolume: Codec<NodeBackupVolume> = {
         case 58:
           _siblingIds.push(r.string());
           break;
+        case 66:
+          _filePath = r.string();
+          break;
         default:
           r.skip(tag, KNOWN_NodeBackupVolume);
       }
@@ -3538,6 +3548,7 @@ export const NodeBackupVolume: Codec<NodeBackupVolume> = {
       keep: _keep ?? VolumeRetention.create(),
       exclude: _exclude,
       siblingIds: _siblingIds,
+      filePath: _filePath,
     };
   },
 };

@@ -1841,6 +1841,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['keep', 'keep', 5, 'skein.v1.VolumeRetention', 'optional'],
     ['exclude', 'exclude', 6, 'string', 'repeated'],
     ['sibling_ids', 'siblingIds', 7, 'string', 'repeated'],
+    ['file_path', 'filePath', 8, 'string', 'optional'],
   ],
   'skein.v1.NodeBackupRequest': [
     ['volumes', 'volumes', 1, 'skein.v1.NodeBackupVolume', 'repeated'],
