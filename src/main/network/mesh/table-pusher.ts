@@ -15,6 +15,7 @@ import type { PeerSession } from '../../../shared/host/peers/peer-session.ts';
 import { type PeerIdentity, Peers } from '../../../shared/host/peers/peers.ts';
 import { PEER } from '../../../shared/host/peers/peer-limits.ts';
 import { postTables } from '../../../shared/host/peers/pushed-tables.ts';
+import { LEASE_CALL_MS } from '../../../shared/model/data/volume-failover.ts';
 import { meshAddress } from '../../../shared/model/nodes/engines.ts';
 import {
   isGivenUp,
@@ -124,7 +125,7 @@ export class TablePusher {
   /** Asks it for an offer to renew a writer's lease. */
   async leaseOffer(node: Node, writer: Writer): Promise<AcceptOffer | undefined> {
     const session = this.#sessionTo(node);
-    return session && askForOffer(session, writer);
+    return session && askForOffer(session, writer, LEASE_CALL_MS);
   }
 
   /** The nodes whose traffic process has the tables of every commit so far. Waits for those that have been answering. */

@@ -5,7 +5,6 @@
  */
 import type { IncomingHttpHeaders, OutgoingHttpHeaders, ServerHttp2Stream } from 'node:http2';
 import { uptime } from 'node:os';
-import { LEASE_CALL_MS } from '../../model/data/volume-failover.ts';
 import { containerTable, extendFence, leaseMsIn } from '../fence-rules.ts';
 import { VolumeDisks } from '../volume-disk.ts';
 import { askAbout, checkContainer, type Container, pidIn } from './container-check.ts';
@@ -26,9 +25,10 @@ export type AcceptOffer = () => Promise<boolean>;
 export async function askForOffer(
   session: PeerSession,
   writer: Writer,
+  timeoutMs: number,
 ): Promise<AcceptOffer | undefined> {
   const ask = (headers: OutgoingHttpHeaders) =>
-    askAbout(session, writer, LEASE_CALL_MS, { [VOLUME_HEADER]: writer.volume, ...headers });
+    askAbout(session, writer, timeoutMs, { [VOLUME_HEADER]: writer.volume, ...headers });
   const offer = (await ask({ [TARGET_HEADER]: encodeURIComponent(writer.target) }))?.[OFFER_HEADER];
   if (offer === undefined) return undefined;
   // The offer's clock ends with the host's boot, and so does this connection.
