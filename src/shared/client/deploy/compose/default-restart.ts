@@ -9,6 +9,7 @@ import {
   TRIED_ONCE,
 } from '../../../model/services/default-restart.ts';
 import { supervisesPartly } from '../../../model/services/container-supervision.ts';
+import { hasMountAbility } from '../../../model/data/mount-labels.ts';
 import { type Need, needsOf } from '../../../model/depends-on.ts';
 import { withServiceLabel } from '../../../model/services/job-runs.ts';
 import { scheduleOf } from '../../../model/services/schedule.ts';
@@ -63,6 +64,10 @@ function mayRestart(spec: ServiceSpec, { desired }: Draft): boolean {
   );
 }
 
+/** Whether each node is known to give a restarted task the files of its last container (DOC210). */
+const keepsFiles = ({ current: { nodes } }: Draft): boolean =>
+  nodes.length > 0 && nodes.every((node) => hasMountAbility(node, 'layers'));
+
 export const RESTART_DIFFERENCES = {
   'restarts-on-failure': {
     text: 'a service without "restart" returns after a reboot, and a server also after a failure',
@@ -72,7 +77,7 @@ export const RESTART_DIFFERENCES = {
   'new-container': {
     text: 'a restarted container keeps only its volumes',
     applies: (spec: ServiceSpec, draft: Draft) =>
-      mayRestart(spec, draft) && !containerOf(spec).readOnly,
+      mayRestart(spec, draft) && !containerOf(spec).readOnly && !keepsFiles(draft),
     isGeneral: true,
   },
   'not-run-again': {
