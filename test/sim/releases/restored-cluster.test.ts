@@ -4,6 +4,7 @@ import { test } from 'node:test';
 import { heldServicesOf } from '../../../src/main/workloads/volumes/backups/held-services.ts';
 import { holdBackups, resumeBackups } from '../../../src/main/workloads/volumes/backups/hold.ts';
 import { DEFAULTS_LABEL } from '../../../src/shared/model/compose-defaults.ts';
+import { withContainer } from '../../../src/shared/spec/edit.ts';
 import { NodeSpecAvailability } from '../../../src/shared/wire/gen/specs.ts';
 import { api, imageOf, Shop, web } from './shop.ts';
 
@@ -89,4 +90,14 @@ test('[BAK142] a node from the backup keeps its tasks, and restarts them', async
   await shop.settle();
   assert.deepEqual([lasting(shop.running), [...started]], [lasting(before), []]);
   assert.equal(lasting(before).length, 4);
+});
+
+test('[BAK142] an update leaves a held service on its node from the backup', async () => {
+  const { shop, started } = await restored(false);
+  const { id, meta, spec } = shop.nodes.service('shop_billing') ?? assert.fail();
+  const changed = withContainer(spec, { image: 'billing:2' });
+  const request = { serviceId: id, serviceVersion: meta.version, spec: changed };
+  await shop.nodes.during(shop.connect().control.UpdateService(request));
+  await shop.settle();
+  assert.deepEqual([shop.running.includes('billing:2'), [...started]], [true, []]);
 });

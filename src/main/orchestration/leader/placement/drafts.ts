@@ -5,6 +5,7 @@
 import type { Node } from '../../../../shared/wire/gen/objects.ts';
 import type { Store } from '../../../cluster/store/transaction.ts';
 import type { View } from '../../../cluster/store/view.ts';
+import { hasHold } from '../../../workloads/volumes/backups/held-services.ts';
 import { concernsPlacement } from '../constraints/constraints.ts';
 import { type Draft, DraftWaits, type NodeReservation, type TaskModel } from '../mirror/drafts.ts';
 import type { WaitingTasks } from '../volumes/waiting-tasks.ts';
@@ -66,8 +67,8 @@ export class PlacementDrafts {
       },
       answered: () => this.waits.wait(() => !mirror.isUnsentDraft(lastId)),
       claim: (head, drafts) => {
-        // The image may have turned out to have volumes.
-        if (withVolumes.mayBePinned(model)) return [];
+        // The image may have turned out to have volumes, and a restored cluster prefers a task's last node.
+        if (withVolumes.mayBePinned(model) || hasHold(head, model.serviceId)) return [];
         const known = this.#knownNodes(head);
         return drafts.filter(({ id, nodeId }) => {
           if (changedNodes.has(nodeId)) return false;
