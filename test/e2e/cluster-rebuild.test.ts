@@ -36,7 +36,7 @@ test(
     const output = await lab.skein(`${APPLY} --yes --restore vault`, 1);
     assert.match(output, /: restored cluster \w+ as of \d{4}-/);
     assert.match(output, /skein backup restore --lost[^]*skein backup resume/);
-    assert.match(output, /start on new servers only at "skein backup resume".*\s*$/);
+    assert.match(output, /differs from .*\n.* start on new servers only at "skein backup resume"/);
     // Some of them ask on a terminal.
     for (const command of commandsIn(output))
       await lab.laptop.sh('echo y | script -qec "./skein $1" /dev/null', command);

@@ -6,11 +6,12 @@ import { after, before, describe, test } from 'node:test';
 import { NodeStatusState, TaskState } from '../../src/shared/wire/gen/types.ts';
 import { whyNoEngine } from '../support/dockerd.ts';
 import { Lab } from '../support/lab.ts';
+import { RUNS_LONG } from '../support/long.ts';
 import { until } from '../support/until.ts';
 
 const WAIT_MS = 180_000;
 
-const composeFile = (nodeId: string): string => `
+const composeFile = (nodeId: string, exitCode: number): string => `
 x-common: &common
   image: busybox:latest
   deploy: { placement: { constraints: [node.id == ${nodeId}] } }
@@ -18,7 +19,7 @@ services:
   seed: { <<: *common, command: "true" }
   server:
     <<: *common
-    command: [sh, -c, "trap 'exit 0' TERM; sleep 1000 & wait"]
+    command: [sh, -c, "trap 'exit ${exitCode}' TERM; sleep 1000 & wait"]
     depends_on: [seed]
 `;
 
@@ -49,9 +50,10 @@ describe('exit code 0 without "restart"', { skip: whyNoEngine() ?? false }, () =
     stack: string,
     nodeId: string,
     stops: readonly ((container: string) => Promise<unknown>)[],
+    exitCode = 0,
   ): Promise<void> {
     const path = join(lab.folder('files'), `${stack}.yaml`);
-    await writeFile(path, composeFile(nodeId));
+    await writeFile(path, composeFile(nodeId, exitCode));
     const deployed = await lab.skein('stack', 'deploy', '--timeout=3m', '-c', path, stack);
     assert.equal(deployed.code, 0, deployed.stderr);
     for (const [at, stop] of stops.entries()) {
@@ -68,28 +70,31 @@ describe('exit code 0 without "restart"', { skip: whyNoEngine() ?? false }, () =
     );
   }
 
-  test("[MNG11] on Skein's worker", async () => {
+  test("[MNG11] [MNG200] on Skein's worker", async () => {
     const { engine } = await lab.startEngine('worker-engine');
     const address = `--engine-addr=unix://${engine.socketPath}`;
     const worker = await lab.startWorker('worker', '--executor=docker', address);
     const { id } = await lab.swarm.readyNode('worker', WAIT_MS);
-    await outlasts('own', id, [
-      (container) => engine.docker('stop', container),
-      async (container) => {
+    const stops = [
+      (container: string) => engine.docker('stop', container),
+      async (container: string) => {
         await worker.stop();
         await engine.docker('stop', container);
         worker.start();
       },
       () => engine.restart(),
-    ]);
+    ];
+    await outlasts('own', id, stops);
+    if (RUNS_LONG) await outlasts('own-error', id, stops, 143);
   });
 
-  test('[MNG12] on a Docker Engine', async () => {
+  test('[MNG12] [MNG200] on a Docker Engine', async () => {
     const { engine } = await lab.startEngine('engine');
     const { worker } = (await lab.swarm.cluster()).rootCa.joinTokens;
     await engine.docker('swarm', 'join', '--token', worker, lab.address);
     const nodeId = await engine.docker('info', '--format={{.Swarm.NodeID}}');
     await lab.swarm.nodeIs(nodeId, NodeStatusState.READY, WAIT_MS);
     await outlasts('stock', nodeId, [() => engine.restart()]);
+    if (RUNS_LONG) await outlasts('stock-error', nodeId, [() => engine.restart()], 143);
   });
 });
