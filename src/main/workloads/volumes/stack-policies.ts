@@ -6,6 +6,7 @@ import {
   stackPolicyName,
   withInherited,
 } from '../../../shared/model/data/stack-policy.ts';
+import { isFileVolume } from '../../../shared/model/data/file-volumes.ts';
 import { isSticky } from '../../../shared/model/data/volumes.ts';
 import { stackOf } from '../../../shared/stack/labels.ts';
 import { VolumeSettings } from '../../../shared/wire/gen/volume_records.ts';
@@ -40,8 +41,12 @@ export function planStackPolicy(
 
 export const PREVIEWS_ARE_EXPENDABLE = 'a preview has no backups or standby copies';
 
-/** The settings would have no effect (PRV20). */
-export function refuseForPreview(view: View, { name, settings }: SetVolumeSettingsRequest): void {
+/** The settings would have no effect (PRV20, BIND43). */
+export function refuseIneffective(view: View, { name, settings }: SetVolumeSettingsRequest): void {
+  if (isFileVolume(name) && settings?.copies?.count)
+    throw failedPrecondition(
+      `cannot update volume ${name}: a single file gets no standby copies; keep it in a mounted directory`,
+    );
   if ((settings?.backup ?? settings?.copies) === undefined) return;
   const isOfPreview =
     PREVIEWS.all(view).some(({ value }) => stackPolicyName(value.stack) === name) ||

@@ -45,6 +45,9 @@ import { StackCoverage, VolumeSettings } from '../../../../shared/wire/gen/volum
 import { listVolumes } from '../../../workloads/volumes/listing.ts';
 import { filePathOf } from '../../../workloads/volumes/node-data/file-volumes.ts';
 import { updatePolicy, volumeRecords } from '../../../workloads/volumes/stored.ts';
+import { SetVolumeSettingsRequest } from '../../../../shared/wire/gen/volumes.ts';
+import { formerFiles } from '../../../workloads/volumes/node-data/former-files.ts';
+import { refuseIneffective } from '../../../workloads/volumes/stack-policies.ts';
 import { taskPinOf } from './task-pin.ts';
 import { WaitingTasks } from './waiting-tasks.ts';
 import { Calls } from '../../dispatcher/testing/calls.ts';
@@ -495,6 +498,9 @@ test('[BIND42] [BIND43] [BIND44] a written file gets a volume for its backups, a
     undefined,
   );
 
+  const request = SetVolumeSettingsRequest.create({ name: value.name, settings });
+  assert.throws(() => store.view((view) => refuseIneffective(view, request)), /no standby/);
+
   await Promise.all([lab.end(first.id), lab.down(first.outcome)]);
   const nodeId = first.outcome === 'a' ? 'b' : 'a';
   const at = timestampOf(Date.now() + 1);
@@ -503,6 +509,13 @@ test('[BIND42] [BIND43] [BIND44] a written file gets a volume for its backups, a
   // The lost node's report comes again when it returns.
   await lab.changeFile(first.id);
   assert.equal((await lab.place('web')).outcome, nodeId);
+  await store.update((tx) => tx.services.remove('web'));
+  const specs = [specOf('web', [], { ...USERS, file: ['rw:./users.json', 'v2'] })];
+  const change = PlannedChange.create({ specs });
+  assert.deepEqual(
+    store.view((view) => [...formerFiles(view, change)]),
+    [],
+  );
 });
 
 test('[BIND30] a task that waits for a silent node says that its file may still change', async () => {

@@ -6,7 +6,7 @@ import type { PlannedChange } from '../../../../shared/wire/gen/consequences.ts'
 import type { FileCopy } from '../../../../shared/wire/gen/mounts.ts';
 import type { Transaction } from '../../../cluster/store/transaction.ts';
 import type { View } from '../../../cluster/store/view.ts';
-import { copyText } from './file-copies.ts';
+import { copyText, restoredOver } from './file-copies.ts';
 import { serviceMountsRecords } from './stored.ts';
 
 const formerRecords = (view: View) =>
@@ -27,7 +27,7 @@ export function forgetFormerCopies(tx: Transaction, keys: readonly string[]): vo
 export function* formerFiles(view: View, { specs, stack }: PlannedChange): Iterable<Finding> {
   const copies = formerRecords(view)
     .flatMap(({ value }) => value.changedFiles)
-    .filter(({ nodeId }) => view.nodes.get(nodeId) !== undefined);
+    .filter((copy) => view.nodes.get(copy.nodeId) !== undefined && !restoredOver(view, copy));
   for (const spec of copies.length === 0 ? [] : specs) {
     const service = spec.annotations.name;
     if (
