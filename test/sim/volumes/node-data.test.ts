@@ -488,7 +488,7 @@ test('[BIND15] a drain is refused for a state file that nodes cannot copy, and w
 });
 
 /** A service with a changed file, on nodes that copy files. */
-async function withCopiedFile(options: Options = {}) {
+async function withCopiedFile(options: Options = {}, isChanged = true) {
   /** By node. A node's entry in `errors` is its answer to each order. */
   const [files, errors] = [new Map<string, string>(), new Map<string, string>()];
   const askForFile: VolumeInventory['askForFile'] = async (nodeId, order) => {
@@ -500,8 +500,8 @@ async function withCopiedFile(options: Options = {}) {
       : FilePart.create({ path: '/state/f', data: Buffer.from(text), isLast: true });
   };
   const spec = { mounts: [], file: 'rw:./db.json', ...options };
-  const opened = await withChangedFile(spec, true, { holders: () => [], askForFile });
-  files.set(opened.home, 'ana');
+  const opened = await withChangedFile(spec, isChanged, { holders: () => [], askForFile });
+  if (isChanged) files.set(opened.home, 'ana');
   /** What each task has found at its start. */
   const found: string[] = [];
   opened.cluster.onStart = ({ id }) => void found.push(files.get(id) ?? 'sent');
@@ -624,6 +624,35 @@ test('[BIND15] [BIND36] a state file that several tasks may use at once is not c
     await set(home, DRAIN);
     assert.deepEqual([...files.keys()], [home]);
   }
+});
+
+test('[BIND40] [BIND46] a shared file that is first written as a drain stops its writer reaches all its tasks', async () => {
+  const { cluster, deploy, pass, running, report, home, files, found } = await withCopiedFile(
+    { file: STATE_FILE },
+    false,
+  );
+  await deploy('reader', { mounts: [], file: 'ro,state:./db.json' });
+  const { engine, container } = running();
+  engine.stopMsOf = ({ id }) => (id === container.task.id ? 8000 : 0);
+  await cluster.setNode(home, { availability: DRAIN });
+  await pass(5);
+  files.set(home, 'ana');
+  await report({ changedFiles: [{ target: '/f', path: '/state/f' }] });
+  await pass(20);
+  assert.deepEqual(found, ['sent', 'ana', 'ana']);
+});
+
+test('[BIND47] the repeated report of an ended task does not lead back to its older copy', async () => {
+  const { set, running, report, crash, where, home } = await withCopiedFile({
+    file: STATE_FILE,
+  });
+  const taskId = running().container.task.id;
+  await set(home, DRAIN);
+  await set(home, ACTIVE);
+  const moved = where();
+  await report({ taskId, changedFiles: [{ target: '/f', path: '/state/f' }] }, home);
+  await crash();
+  assert.deepEqual(where(), moved);
 });
 
 test('[BIND35] replicas do not wait for a file whose node is down, and the file stays on record', async () => {

@@ -44,7 +44,7 @@ import type { Part } from '../rows.ts';
 import { isUpdating, type NodeCalls, Slots } from './slots.ts';
 import { surveyService } from './survey.ts';
 import { Waits } from './waits.ts';
-import { writesSharableData } from '../../../../shared/model/data/data.ts';
+import { keptVersionsOf } from '../../../../shared/model/data/mount-labels.ts';
 import { hasComposeDefaults } from '../../../../shared/model/compose-defaults.ts';
 import { hasEnded, isDead, isWanted } from '../../../../shared/model/states.ts';
 import { isHeldByRestore } from '../../../workloads/volumes/restore-hold.ts';
@@ -327,7 +327,7 @@ const hasJustPrepared = (row: TaskRow, old: TaskRow): boolean =>
 const awaitsStartGate = (row: TaskRow, old: TaskRow): boolean =>
   hasJustPrepared(row, old) &&
   (mountsOf(row.shared().spec).length > 0 ||
-    writesSharableData(row.shared().spec) ||
+    keptVersionsOf(row.shared().spec).length > 0 ||
     // For a Compose service, the image may declare a volume that the spec does not show.
     hasComposeDefaults(row.shared().serviceAnnotations));
 

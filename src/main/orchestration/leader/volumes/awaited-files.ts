@@ -1,5 +1,5 @@
 /** The changed files that a task must get from another node before it starts (BIND34 to BIND36, BIND39, BIND40). */
-import { concurrencyOf } from '../../../../shared/model/data/data-sharing.ts';
+import { concurrencyOf, sharesFile } from '../../../../shared/model/data/data-sharing.ts';
 import {
   hasMountAbility,
   type KeptVersion,
@@ -50,6 +50,11 @@ export function awaitedLostFilesOf(view: View, service: Service, slot: number): 
   });
 }
 
+/** Whether all tasks that share a file have been sent away from the copy's node, as by a drain that came before its first write. */
+const isDeserted = (view: View, spec: ServiceSpec, { file, copy }: FileTie): boolean =>
+  sharesFile(spec, file) &&
+  !tasksWithFile(view, file.secretId).some((row) => row.nodeId === copy.nodeId && isWanted(row));
+
 /** The copy on another node that a task must get before it starts. */
 export function awaitedCopyOf(view: View, row: TaskRow, file: KeptVersion): FileTie | undefined {
   const service = view.services.get(row.serviceId);
@@ -57,13 +62,16 @@ export function awaitedCopyOf(view: View, row: TaskRow, file: KeptVersion): File
   const { spec } = service;
   const isTied = staysWith(view, spec, file);
   const copies = isTied ? reachableCopiesOf(view, spec, file) : changedCopiesOf(view, file);
-  if (copies.length === 0 || !(isTied ? isSoleUser : followsTask)(view, spec, file))
-    return undefined;
+  if (copies.length === 0) return undefined;
   const isAlone = concurrencyOf(spec) <= 1;
   const last = newestFirst(view.tasks.bySlot(row.serviceId, row.slot)).find(hasStarted);
   const copy =
     copies.find(({ nodeId }) => nodeId === last?.nodeId) ?? (isAlone ? copies.at(-1) : undefined);
   if (copy === undefined || copy.nodeId === row.nodeId) return undefined;
+  const follows = isTied
+    ? isSoleUser(view, spec, file) || isDeserted(view, spec, { file, copy })
+    : followsTask(view, spec, file);
+  if (!follows) return undefined;
   const isAwaitedWhileDown =
     isTied ||
     awaitedLostFilesOf(view, service, row.slot).some(
@@ -79,16 +87,36 @@ export function awaitedCopyOf(view: View, row: TaskRow, file: KeptVersion): File
   return hasArrived || isShared ? undefined : { file, copy };
 }
 
-/** When it is known what the slot's last task has written as it stopped on another node; Infinity while it is stopping. */
-export function lastFileWritesKnownAtMs(view: View, row: TaskRow): number | undefined {
-  if (row.slot === 0 || !keptVersionsOf(row.shared().spec).some(({ writes }) => writes))
-    return undefined;
-  const last = newestFirst(view.tasks.bySlot(row.serviceId, row.slot)).find(hasStarted);
-  if (last === undefined || last.nodeId === row.nodeId) return undefined;
-  const node = view.nodes.get(last.nodeId);
-  if (!copiesFiles(node)) return undefined;
-  if (hasEnded(last)) return lastReportMs(last) + REPORT_MS;
-  return isWanted(last) ? undefined : Infinity;
+/** The last task of each slot that can write to the task's files: its own, and those that share one with it. */
+function lastWritersOf(view: View, row: TaskRow): readonly TaskRow[] {
+  const spec = view.services.get(row.serviceId)?.spec;
+  return keptVersionsOf(row.shared().spec).flatMap((file) => {
+    const writes = (other: TaskRow): boolean =>
+      keptVersionsOf(other.shared().spec).some((each) => each.name === file.name && each.writes);
+    const own = file.writes ? view.tasks.bySlot(row.serviceId, row.slot) : [];
+    const isShared = spec !== undefined && sharesFile(spec, file);
+    const rows = isShared ? [...own, ...tasksWithFile(view, file.secretId).filter(writes)] : own;
+    return [...Map.groupBy(rows, ({ serviceId, slot }) => `${serviceId}.${slot}`).values()].flatMap(
+      (ofSlot) => newestFirst(ofSlot).find(hasStarted) ?? [],
+    );
+  });
+}
+
+/** Of those that have stopped on another node, the last to be reported, and when; Infinity while it is stopping. */
+export function lastFileWritesOf(
+  view: View,
+  row: TaskRow,
+): { readonly taskId: string; readonly knownAtMs: number } | undefined {
+  if (row.slot === 0) return undefined;
+  return lastWritersOf(view, row)
+    .filter(({ nodeId }) => nodeId !== row.nodeId && copiesFiles(view.nodes.get(nodeId)))
+    .filter((last) => hasEnded(last) || !isWanted(last))
+    .map((last) => ({
+      taskId: last.id,
+      knownAtMs: hasEnded(last) ? lastReportMs(last) + REPORT_MS : Infinity,
+    }))
+    .toSorted((a, b) => a.knownAtMs - b.knownAtMs)
+    .at(-1);
 }
 
 export const awaitedFileOf = (view: View, row: TaskRow): FileTie | undefined =>

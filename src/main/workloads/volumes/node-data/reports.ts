@@ -29,6 +29,7 @@ import { noteDatabases } from './databases.ts';
 import { forgetFormerCopies } from './former-files.ts';
 import { noteKeptFiles } from './kept-files.ts';
 import { keptVersionsOf } from '../../../../shared/model/data/mount-labels.ts';
+import { hasEnded } from '../../../../shared/model/states.ts';
 import { timestampOf } from '../../../../shared/model/time.ts';
 import { mountsRecordOf, updateMountsRecord, writtenTargetsOf } from './stored.ts';
 import { keepsWrites } from '../../../../shared/model/data/sent-masks.ts';
@@ -168,7 +169,10 @@ function believeChangedFiles(
     // On the node of a restore, the file is the restored one.
     const home = old && restoredOver(tx, old)?.home;
     const isRestored = home !== undefined && isSameMachine(tx, home.nodeId, nodeId);
-    return { secretId, nodeId, path, since: timestampOf(nowMs), ...(!isRestored && old), key };
+    // A node repeats the reports of ended tasks in each session. A copy that the file has left since must not become the newest.
+    const isPast = old === undefined && hasEnded(row) && row.appliedAtMs > 0;
+    const since = timestampOf(isPast ? row.appliedAtMs : nowMs);
+    return { secretId, nodeId, path, since, ...(!isRestored && old), key };
   });
   const others = known.filter(
     (copy) => copy.nodeId !== nodeId || added.every(({ secretId }) => secretId !== copy.secretId),
