@@ -15,6 +15,7 @@ import {
   snapshotTraitsOf,
   startsOnLastRelease,
   traitsOf,
+  writerPlanOf,
 } from '../../test/chaos/real/plan.ts';
 import { realChaosRun, whyNoRealChaos } from '../../test/chaos/real/run.ts';
 import { isTrait } from '../../test/chaos/real/traits.ts';
@@ -62,11 +63,13 @@ function runsOf(seed: number) {
       traits: snapshotTraitsOf(seed),
       steps: snapshotPlanOf(seed, count),
     },
+    // Its few steps all run, however long they take.
+    { name: `seed-${seed}-writers`, traits: [], steps: writerPlanOf(seed), minutes: undefined },
     { name: `seed-${seed}-clock`, traits: traitsOf(seed), steps: clockPlanOf(seed) },
   ]
     .map((run) => ({
-      ...run,
       minutes,
+      ...run,
       steps: run.steps.filter((text) => text.startsWith(values.only)),
     }))
     .filter(({ steps }) => steps.length > 0);

@@ -308,13 +308,13 @@ export class Cluster {
     return startKnot({ directory, zone: ZONE, address: GATEWAY, port: 5353 });
   }
 
-  async volume(): Promise<VolumeRecord> {
+  async volume(wanted = VOLUME): Promise<VolumeRecord> {
     const { volumes } = await (
       await this.leader()
     ).ask((client, options) => client.volumes.ListNamedVolumes({}, options));
     return (
-      volumes.find(({ name, record }) => name === VOLUME && record)?.record ??
-      assert.fail(`${VOLUME} has no record`)
+      volumes.find(({ name, record }) => name === wanted && record)?.record ??
+      assert.fail(`${wanted} has no record`)
     );
   }
 

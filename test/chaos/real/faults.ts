@@ -242,6 +242,20 @@ export const FAULTS = {
   },
 } as const satisfies Record<string, Fault>;
 
+/** The containers get their stop signal. */
+export const ORDERLY_FAULTS = {
+  restartDocker: { keeps: ['port', 'route'], run: ({ host }) => host.docker.restart() },
+  reboot: {
+    reboots: true,
+    run: ({ host, lasts }) =>
+      stopSkein(host, 'SIGTERM', async () => {
+        await host.docker.stop();
+        await host.shell('sync -f /var/lib/docker /var/lib/skein');
+        await cutPower([host], lasts);
+      }),
+  },
+} as const satisfies Record<string, Fault>;
+
 /** Lasts until the process is gone. Virtual IPs are in the kernel, and do not need it. */
 const signalTraffic = (signal: 'KILL' | 'STOP'): Fault => ({
   keeps: ['vip', 'single', 'outbound'],

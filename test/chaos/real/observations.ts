@@ -107,6 +107,7 @@ export type Subject =
   | 'configs'
   | 'runs'
   | 'files'
+  | 'writers'
   | 'app';
 
 /** When a database's container started, and when Postgres logged that it accepts connections. */

@@ -20,10 +20,13 @@ import type { Host } from './lab/host.ts';
 import { POOL_PATH, VOLUME } from './observations.ts';
 import { RETURN_OLD_SERVER } from './old-server.ts';
 import { DEPLOY_FILES } from './sent-files.ts';
+import { FAIL_ONCE } from './one-time.ts';
 import { SCALE_SHARED } from './shared-volume.ts';
 import { SNAPSHOTS } from './snapshots.ts';
 import type { Operation, Scene } from './step.ts';
 import { TRAFFIC_OPERATIONS } from './traffic.ts';
+import { TWO_VOLUMES } from './two-volumes.ts';
+import { WRITER_OPERATIONS } from './writers/operations.ts';
 
 const WAIT_MS = 150_000;
 
@@ -408,6 +411,9 @@ export const OPERATIONS = {
   },
   'clock-failover': CLOCK_FAILOVER,
   'return-old-server': RETURN_OLD_SERVER,
+  'two-volumes': TWO_VOLUMES,
+  'fail-once': FAIL_ONCE,
+  ...WRITER_OPERATIONS,
   ...FAILOVER_OPERATIONS,
   ...HAZARDS,
   ...FIREWALL_OPERATIONS,

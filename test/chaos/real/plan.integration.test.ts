@@ -16,10 +16,12 @@ import {
   snapshotTraitsOf,
   startsOnLastRelease,
   traitsOf,
+  writerPlanOf,
 } from './plan.ts';
 
 const plans = Array.from({ length: 100 }, (_, seed) => planOf(seed, 18));
 const secondPlans = plans.map((_, seed) => snapshotPlanOf(seed, 18));
+const writerPlans = plans.map((_, seed) => writerPlanOf(seed));
 const clockPlans = plans.map((_, seed) => clockPlanOf(seed));
 
 test('a seed always gives the same steps, and a longer run only adds steps', () => {
@@ -28,7 +30,7 @@ test('a seed always gives the same steps, and a longer run only adds steps', () 
 });
 
 test('the seeds and the measurement use every operation and fault', () => {
-  const parts = [...plans, ...secondPlans, ...clockPlans, MEASURE, FAILOVER]
+  const parts = [...plans, ...secondPlans, ...writerPlans, ...clockPlans, MEASURE, FAILOVER]
     .flat()
     .flatMap((text) => parseStep(text).text.split('+'));
   assert.deepEqual(

@@ -14,6 +14,7 @@ import { OPERATIONS } from './operations.ts';
 import { SNAPSHOTS } from './snapshots.ts';
 import type { Operation } from './step.ts';
 import type { Trait } from './traits.ts';
+import { WRITER_OPERATIONS } from './writers/operations.ts';
 
 /** A role means the host that has it when the step starts. */
 const TARGETS: readonly string[] = [...HOST_NAMES, 'leader', 'follower', 'db'];
@@ -141,6 +142,12 @@ function pickFailover(dice: Dice): string {
 const inTurn = <T>(seed: number, choices: readonly T[]): T =>
   choices[seed % choices.length] ?? assert.fail('no choice');
 
+const shuffled = (dice: Dice, items: readonly string[]): string[] =>
+  items
+    .map((item) => ({ item, rank: dice.between(0, 1e6) }))
+    .toSorted((a, b) => a.rank - b.rank)
+    .map(({ item }) => item);
+
 const volumePoolsOf = (seed: number): Trait[] =>
   inTurn<Trait[]>(seed, [
     [],
@@ -264,12 +271,6 @@ function fitsOneManager(text: string): boolean {
 /** The steps of a seed's second run: a crash during a backup, which must not look like a snapshot, then snapshots, then random steps. */
 export function snapshotPlanOf(seed: number, count: number): string[] {
   const dice = new Dice(seed + 2e9);
-  const inAnyOrder = (hosts: readonly string[]): string =>
-    hosts
-      .map((host) => ({ host, rank: dice.between(0, 1e6) }))
-      .toSorted((a, b) => a.rank - b.rank)
-      .map(({ host }) => host)
-      .join('.');
   const hosts = inTurn(seed, [['leader'], ['leader'], ['standby'], ['db', 'standby'], HOST_NAMES]);
   const choice = inTurn(seed, ['take-copy', 'carry-on', 'take-backup', 'carry-on']);
   const [victim, delay] = [dice.pick(['leader', 'db']), dice.between(1, 4)];
@@ -278,9 +279,22 @@ export function snapshotPlanOf(seed: number, count: number): string[] {
   const later = randomStepsOf(seed + 2e9, count).filter(
     (text) => !startsOnLastRelease([text]) && (!hasOneManager || fitsOneManager(text)),
   );
-  return [`backup@follower+${crash}`, `snapshot-${choice}@${inAnyOrder(hosts)}`, ...later];
+  return [
+    `backup@follower+${crash}`,
+    `snapshot-${choice}@${shuffled(dice, hosts).join('.')}`,
+    ...later,
+  ];
 }
 
-/** The steps of a third run, which one seed in five has. The clock step doubles the leader's delays, so it shares its cluster with no other step. */
+/** The steps of a seed's third run, in an order of its own. All hit the host that has the writers at first. */
+export function writerPlanOf(seed: number): string[] {
+  const dice = new Dice(seed + 3e9);
+  const host = inTurn(seed, HOST_NAMES);
+  const omitted = `writers-${inTurn(seed, ['stop', 'freeze'])}-skein`;
+  const names = Object.keys(WRITER_OPERATIONS).filter((name) => name !== omitted);
+  return ['two-volumes', 'fail-once', ...shuffled(dice, names)].map((name) => `${name}@${host}`);
+}
+
+/** The steps of a fourth run, which one seed in five has. The clock step doubles the leader's delays, so it shares its cluster with no other step. */
 export const clockPlanOf = (seed: number): string[] =>
   seed % 5 === 0 ? [`clock-failover@${inTurn(seed / 5, ['follower', 'leader'])}`] : [];

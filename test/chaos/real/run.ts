@@ -31,7 +31,7 @@ type Steps = {
   readonly traits: readonly Trait[];
   readonly steps: readonly string[];
   /** No step starts after this time. By default all steps run. */
-  readonly minutes?: number;
+  readonly minutes?: number | undefined;
 };
 export type InsideOptions = ClusterOptions & Steps;
 export type RunOptions = Steps & {

@@ -271,8 +271,13 @@ export class StepRun {
 
   /** Records a violation if `verify` throws. */
   async expect(what: string, verify: Action): Promise<void> {
-    const wrong = await errorsOf(verify);
-    this.#cluster.seen.results.push({ atMs: Date.now(), what: `expected that ${what}`, wrong });
+    this.record(`expected that ${what}`, await errorsOf(verify));
+  }
+
+  /** Records a violation if anything is wrong. */
+  record(what: string, wrong: readonly string[]): void {
+    if (wrong.length > 0) this.#cluster.log(`WRONG ${what}: ${wrong.join('; ')}`);
+    this.#cluster.seen.results.push({ atMs: Date.now(), what, wrong });
   }
 
   /** Checks what an exit code has promised: at once unless a fault is in the way, and again after convergence. */
@@ -280,12 +285,7 @@ export class StepRun {
     this.#claims.push(() => this.expect(what, verify));
     if (this.isDisturbed || this.#disturbances.some(({ isPlanned }) => !isPlanned)) return;
     const wrong = await errorsOf(verify);
-    if (!this.isDisturbed)
-      this.#cluster.seen.results.push({
-        atMs: Date.now(),
-        what: `expected at the command's exit that ${what}`,
-        wrong,
-      });
+    if (!this.isDisturbed) this.record(`expected at the command's exit that ${what}`, wrong);
   }
 
   /** Runs `action` when the cluster has converged and the claims are checked. */
@@ -420,7 +420,7 @@ export class StepRun {
       async () => stillTrue(await cluster.problemLists(), cluster.seen.reportedCodes),
       UNLISTED_MS,
     );
-    cluster.seen.results.push({ atMs: Date.now(), what: 'listed after it has healed', wrong });
+    this.record('listed after it has healed', wrong);
     return true;
   }
 

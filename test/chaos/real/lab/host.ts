@@ -148,9 +148,15 @@ export class Host {
     return `/proc/${this.#initPid ?? assert.fail(`${this.name} is off`)}/root`;
   }
 
+  /** With this address, a command on the host behaves as on a laptop, and sends the project's files. */
+  get remoteSocket(): string {
+    return `ssh://root@${this.name}.invalid${this.directory}/skein.sock`;
+  }
+
   #inside(...command: readonly string[]): string[] | undefined {
     if (!this.isOn) return undefined;
-    const sockets = [
+    const variables = [
+      `PATH=${join(import.meta.dirname, 'bin')}:${dirname(this.binary)}:${process.env['PATH']}`,
       `DOCKER_HOST=unix://${this.directory}/docker.sock`,
       `SKEIN_SOCKET=${this.directory}/skein.sock`,
     ];
@@ -162,7 +168,7 @@ export class Host {
       '-u',
       '-p',
       'env',
-      ...sockets,
+      ...variables,
       ...command,
     ];
   }
@@ -210,6 +216,10 @@ export class Host {
     const { id } =
       (await this.containers()).find((each) => each.service === service) ??
       assert.fail(`${service} is not on ${this.name}`);
+    return this.inspectContainer(id);
+  }
+
+  inspectContainer(id: string): Promise<Docker.ContainerInspectInfo> {
     return requestJson({
       socketPath: join(this.directory, 'docker.sock'),
       path: `/containers/${id}/json`,
