@@ -85,7 +85,7 @@ export class SimulatedEngine {
   #created = 0;
   #hasDiskFailed = false;
   #hangUp: () => void = () => undefined;
-  #announceShutdown: () => void = () => undefined;
+  #announceStop: (hostShutdown: boolean) => void = () => undefined;
   #report: (container: Container) => void = () => undefined;
 
   constructor(id: string, around: EngineContext) {
@@ -134,11 +134,16 @@ export class SimulatedEngine {
     this.#set(container, TaskState.FAILED, err);
   }
 
-  /** The host shuts down in order, and says so. It reports its ended tasks when it is no longer cut off. */
-  shutDown(): void {
-    this.#announceShutdown();
+  /** The daemon says that it stops. That leaves the containers running. */
+  stopDaemon(hostShutdown = false): void {
+    this.#announceStop(hostShutdown);
     this.isCutOff = true;
     this.#hangUp();
+  }
+
+  /** The host shuts down in order, and says so. It reports its ended tasks when it is no longer cut off. */
+  shutDown(): void {
+    this.stopDaemon(true);
     for (const container of this.containers.values()) {
       if (container.status.state <= TaskState.RUNNING)
         this.crash(container, CAUSE_WORDS.hostRestart);
@@ -178,10 +183,8 @@ export class SimulatedEngine {
     const assignments = calls.open(this.id, 'Assignments', { sessionId });
     const broken = Promise.withResolvers<void>();
     this.#hangUp = broken.resolve;
-    this.#announceShutdown = () =>
-      void nodeCalls
-        .ask(this.id, 'AnnounceStop', { sessionId, hostShutdown: true })
-        .catch(broken.reject);
+    this.#announceStop = (hostShutdown) =>
+      void nodeCalls.ask(this.id, 'AnnounceStop', { sessionId, hostShutdown }).catch(broken.reject);
     let isOver = false;
     const isConnected = (): boolean =>
       !isOver && !this.isCutOff && hasDiskFailed === this.hasDiskFailed;
@@ -209,7 +212,7 @@ export class SimulatedEngine {
       await Promise.race([broken.promise, session.ended, follow(), beat()]);
     } finally {
       isOver = true;
-      this.#report = this.#announceShutdown = () => undefined;
+      this.#report = this.#announceStop = () => undefined;
       void session.cancel();
       void assignments.cancel();
     }

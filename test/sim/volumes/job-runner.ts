@@ -140,6 +140,14 @@ export class JobRunner {
     if (!isSilent) this.#hangUp();
   }
 
+  /** The daemon stops in order. The containers keep running. */
+  stopDaemon(): void {
+    this.engine.stopDaemon();
+    this.#jobs = new Map();
+    this.#report = () => undefined;
+    this.#hangUp();
+  }
+
   revive(): void {
     this.engine.isCutOff = false;
     this.#hangUp();

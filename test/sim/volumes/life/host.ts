@@ -13,6 +13,7 @@ import { RpcError } from '../../../../src/shared/rpc/errors.ts';
 import { SentChanges } from '../../../../src/shared/wire/gen/consequences.ts';
 import { TaskMounts } from '../../../../src/shared/wire/gen/mounts.ts';
 import type { Task } from '../../../../src/shared/wire/gen/objects.ts';
+import { NodeSpecAvailability } from '../../../../src/shared/wire/gen/specs.ts';
 import { Mount, MountType, NodeStatusState } from '../../../../src/shared/wire/gen/types.ts';
 import { FilePart, type VolumeOrder } from '../../../../src/shared/wire/gen/volumes.ts';
 import { imageOf } from '../../releases/shop.ts';
@@ -98,6 +99,11 @@ export class Host {
     return !this.engine.isCutOff && node?.status.state === NodeStatusState.READY;
   }
 
+  get isActive(): boolean {
+    const node = this.#manager.store.view((view) => view.nodes.get(this.id));
+    return node?.spec.availability === NodeSpecAvailability.ACTIVE;
+  }
+
   get places(): Place[] {
     const volumes = Array.from(this.engine.volumes, ([name, data]) => {
       return { host: this, name, directory: '', data, isStandbyCopy: false };
@@ -141,8 +147,8 @@ export class Host {
   /** Call it just before the container starts. */
   mount(container: Container): void {
     if (hasImageVolume(container.task)) this.#mountImageVolume(container);
-    for (const { name } of keptVersionsOf(container.task.spec))
-      this.#attach(container, Mount.create({ source: name, target: TARGET }));
+    for (const { name, writes } of keptVersionsOf(container.task.spec))
+      this.#attach(container, Mount.create({ source: name, target: TARGET, readonly: !writes }));
     for (const { source, volumeOptions } of mountsOf(container.task)) {
       const { [RECORD_LABEL]: recordId, [EPOCH_LABEL]: epoch } = volumeOptions?.labels ?? {};
       if (recordId === undefined || epoch === undefined) continue;

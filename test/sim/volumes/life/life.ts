@@ -6,13 +6,14 @@ import type { Choices } from '../../leader/choices.ts';
 import { imageOf } from '../../releases/shop.ts';
 import type { World } from '../../world.ts';
 import { VolumeCluster } from '../cluster.ts';
-import type { Container } from '../engine.ts';
+import { type Container, mountsOf } from '../engine.ts';
 import { JobRunner } from '../job-runner.ts';
 import { BackupTarget, createTarget } from './backups.ts';
+import { ContainerFiles } from './containers.ts';
 import { Host } from './host.ts';
 import { Invariants } from './invariants.ts';
 import { Manager } from './manager.ts';
-import { type Part, Project, USERS } from './project.ts';
+import { type Part, Project, STACK_LABEL, USERS } from './project.ts';
 import { User } from './user.ts';
 import { Writes } from './writes.ts';
 
@@ -61,6 +62,8 @@ export class Life {
     this.counts[what] = (this.counts[what] ?? 0) + 1;
   };
 
+  readonly #containerFiles = new ContainerFiles(this.count);
+
   async open(taskHistory: number): Promise<void> {
     await this.cluster.open(taskHistory);
     await this.manager.load();
@@ -69,9 +72,10 @@ export class Life {
     this.#tick(0);
   }
 
-  /** `docker volume create`, and a copy of files into it. */
-  makeByHand(part: Part, host: Host): void {
-    const { mark } = this.writes.add(part, part.name, undefined, this.world.time.nowMs());
+  /** `docker volume create`, and a copy of files into it. @param from a host with older data, which is continued */
+  makeByHand(part: Part, host: Host, from?: Host): void {
+    const older = from?.engine.volumes.get(part.name);
+    const { mark } = this.writes.add(part, part.name, older, this.world.time.nowMs());
     host.engine.volumes.set(part.name, mark);
     if (part.kind === 'with options') host.withOptions.add(part.name);
     this.world.note(`${part.name} is made by hand on ${host.id}`);
@@ -90,8 +94,10 @@ export class Life {
     const later = (ms: number, end: () => void): void =>
       void world.after(ms, () => container.isRunning && end());
     if (image.includes('crash')) later(300, () => engine.crash(container));
-    if (part === undefined) return;
     host.mount(container);
+    if (container.task.serviceAnnotations.labels[STACK_LABEL] !== undefined && user !== 'run')
+      this.#containerFiles.checkStart(host, container, this.#epochOf(container));
+    if (part === undefined) return;
     for (const { name } of host.places)
       if (ANONYMOUS.test(name)) this.#parts.getOrInsert(name, part);
     this.count(`a start on a volume of the kind: ${part.kind}`);
@@ -101,6 +107,11 @@ export class Life {
     host.report();
     this.#readProblems();
     if (user === 'job' || user === 'run') later(2000, () => engine.complete(container));
+  }
+
+  #epochOf({ task }: Container): string {
+    const records = mountsOf(task).flatMap(({ source }) => this.cluster.records(source));
+    return records.flatMap(({ id, epoch }) => (epoch > 1 ? `${id}@${epoch}` : [])).join();
   }
 
   #stop(host: Host, container: Container): void {

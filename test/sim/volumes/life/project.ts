@@ -1,5 +1,6 @@
 /** The Compose file of stack `shop`, as a user changes it over time. */
 import assert from 'node:assert/strict';
+import { holdsState } from '../../../../src/main/cli/sent-files/single-files.ts';
 import type { DesiredStack } from '../../../../src/shared/client/deploy/steps.ts';
 import {
   DEFAULT_ORIGIN,
@@ -21,6 +22,7 @@ export const KINDS = [
   'own',
   'external',
   'made by hand',
+  'on two servers',
   'with options',
   "an image's VOLUME",
   'a sent directory',
@@ -30,6 +32,10 @@ export type Kind = (typeof KINDS)[number];
 
 export const USERS = ['writer', 'reader', 'job', 'run'] as const;
 export type User = (typeof USERS)[number];
+
+/** The ending of a single file's name, and its first content. */
+const FILE_NAMES = ['.json', '.conf', '.db', '/acme.json', ' notes'] as const;
+const FILE_CONTENTS = ['{ "users": [] }', 'port = 80', '{}', '', 'SQLite format 3\0'] as const;
 
 /** One volume of the application, with the services that use it. */
 export class Part {
@@ -43,6 +49,15 @@ export class Part {
   isQuiet = false;
   /** Whether its writers write only when they are stopped. */
   savesAtStop = false;
+  /** Whether its writer has a route, and so would start first without its data. */
+  hasRoute = false;
+  /** Of a volume on two servers: the node with the right data, if the user will say so when a deploy asks. */
+  rightNode: string | undefined;
+  /** Of its writer. */
+  replicas = 1;
+  file: { readonly ending: string; readonly content: string } = { ending: '', content: '' };
+  /** Of its services. */
+  constraints: readonly string[] = [];
 
   constructor(key: string, kind: Kind) {
     this.key = key;
@@ -52,16 +67,16 @@ export class Part {
   /** An image's volume has a random name instead. */
   get name(): string {
     if (this.kind === 'a sent directory') return `${STACK}_dir-${this.key}`;
-    if (this.kind === 'a single file') return `./${this.key}.json`;
+    if (this.kind === 'a single file') return `./${this.key}${this.file.ending}`;
     return this.#isForeign ? this.key : `${STACK}_${this.key}`;
   }
 
   /** Whether a user has created and filled it before the first deploy. */
   get isMadeByHand(): boolean {
-    return this.#isForeign || this.kind === 'made by hand';
+    return this.#isForeign || this.kind === 'made by hand' || this.kind === 'on two servers';
   }
 
-  /** Whether only one service can reach it. */
+  /** Whether it has no volume that another stack or tool could name. */
   get isPrivate(): boolean {
     return this.kind === "an image's VOLUME" || this.kind === 'a single file';
   }
@@ -70,30 +85,37 @@ export class Part {
     return this.kind === 'external' || this.kind === 'with options';
   }
 
-  /** A directory without a writer is no volume. */
+  /** A directory without a writer is no volume, and only a writer has to choose between two servers. */
   drawUsers(random: Choices): void {
     const withWriter: User[][] = [['writer'], ['writer', 'reader'], ['writer', 'job']];
     const without: User[][] = [['reader'], ['reader', 'job'], ['job']];
-    if (this.isPrivate) this.users = ['writer'];
-    else if (this.kind === 'a sent directory') this.users = random.pick(withWriter);
+    if (this.kind === "an image's VOLUME") this.users = ['writer'];
+    else if (['a sent directory', 'a single file', 'on two servers'].includes(this.kind))
+      this.users = random.pick(withWriter);
     else this.users = random.pick([...withWriter, ...without, ['reader']]);
   }
 
   serviceOf(user: User, tag: string): object {
-    if (this.kind === "an image's VOLUME")
-      return { image: `with-volume:${tag}`, restart: 'always' };
-    if (this.kind === 'a single file')
-      return {
-        image: `${user}:${tag}`,
-        restart: 'always',
-        secrets: [{ source: this.key, target: TARGET }],
-      };
-    const source = this.kind === 'a sent directory' ? `./${this.key}` : this.key;
+    const routes = [{ host: `${this.key}.test`, port: 80, tls: 'off' }];
+    const placement = { constraints: this.constraints };
     return {
-      image: `${user}:${tag}`,
-      volumes: [`${source}:${TARGET}${user === 'reader' ? ':ro' : ''}`],
-      ...(user === 'job' ? { deploy: { mode: 'replicated-job' } } : { restart: 'always' }),
+      image: `${this.kind === "an image's VOLUME" ? 'with-volume' : user}:${tag}`,
+      ...this.#mountOf(user),
+      ...(user === 'job'
+        ? { deploy: { placement, mode: 'replicated-job' } }
+        : {
+            deploy: { placement, replicas: user === 'writer' ? this.replicas : 1 },
+            restart: 'always',
+          }),
+      ...(user === 'writer' && this.hasRoute && { 'x-skein': { routes } }),
     };
+  }
+
+  #mountOf(user: User): object {
+    if (this.kind === "an image's VOLUME") return {};
+    if (this.kind === 'a single file') return { secrets: [{ source: this.key, target: TARGET }] };
+    const source = this.kind === 'a sent directory' ? `./${this.key}` : this.key;
+    return { volumes: [`${source}:${TARGET}${user === 'reader' ? ':ro' : ''}`] };
   }
 
   get declaration(): object {
@@ -125,7 +147,13 @@ const singleFilesOf = (spec: ServiceSpec, part: Part | undefined): readonly Moun
         {
           service: spec.annotations.name,
           target: TARGET,
-          file: { kept: { name: part.name, writes: true, isState: false } },
+          file: {
+            kept: {
+              name: part.name,
+              writes: !spec.annotations.name.includes('reader'),
+              isState: holdsState(part.name, Buffer.from(part.file.content)),
+            },
+          },
         },
       ]
     : [];
@@ -137,12 +165,17 @@ export class Project {
   #version = 0;
 
   constructor(random: Choices) {
-    const draw = (key: string): Part => new Part(key, random.pick(['own', ...KINDS]));
+    const draw = (key: string): Part =>
+      new Part(key, random.pick(['own', "an image's VOLUME", 'a single file', ...KINDS]));
     this.parts = [draw('a'), draw('b'), this.late];
     for (const part of this.parts.slice(0, 2)) {
       part.drawUsers(random);
       part.isQuiet = part.kind === 'a sent directory' && random.chance(60);
-      part.savesAtStop = part.isPrivate && random.chance(40);
+      part.file = { ending: random.pick(FILE_NAMES), content: random.pick(FILE_CONTENTS) };
+      if (part.kind !== "an image's VOLUME" && random.chance(30)) part.replicas = 2;
+      part.savesAtStop = random.chance(part.isPrivate ? 50 : 20);
+      // A file counts as configuration until it is written, so its first update would start first.
+      part.hasRoute = random.chance(50) && !(part.kind === 'a single file' && part.savesAtStop);
     }
   }
 

@@ -15,7 +15,7 @@ import { specOf } from '../cluster.ts';
 import { mountsOf } from '../engine.ts';
 import { type Host, isFile } from './host.ts';
 import { Life } from './life.ts';
-import { STACK } from './project.ts';
+import { type Part, STACK } from './project.ts';
 
 const STEPS = 22;
 const PAUSES_MS = [0, 500, 3000, 10_000, 25_000] as const;
@@ -73,7 +73,7 @@ class Run {
     const random = this.#random;
     await this.#life.open(random.pick([0, 1, 5]));
     for (const part of project.parts.filter(({ isMadeByHand }) => isMadeByHand))
-      this.#life.makeByHand(part, random.pick(hosts));
+      this.#makeByHand(part);
     world.note(project.parts.map(({ name, kind }) => `${name}: ${kind}`).join(', '));
     await world.pass(5000);
     await this.#take('another node becomes the busiest');
@@ -89,11 +89,37 @@ class Run {
     world.note('no more faults');
     for (const host of hosts) this.#revive(host);
     await world.pass(30_000);
-    for (const { id } of this.#living) await cluster.setNode(id, { availability: ACTIVE });
+    for (const { id } of this.#living.filter(({ isActive }) => !isActive))
+      await cluster.setNode(id, { availability: ACTIVE });
     await this.#take('a deploy');
     await this.#longOutage();
     do await world.pass(30_000);
     while (this.#life.invariants.awaitsProblem);
+  }
+
+  /** A project that once moved to another server has left its old volume behind. */
+  #makeByHand(part: Part): void {
+    const life = this.#life;
+    const first = this.#random.pick(life.hosts);
+    life.makeByHand(part, first);
+    if (part.kind !== 'on two servers') return;
+    const second = this.#random.pick(life.hosts.filter((host) => host !== first));
+    life.makeByHand(part, second, first);
+    if (this.#random.chance(60)) part.rightNode = second.id;
+  }
+
+  /** Only the daemon is away from a node with data. Its containers keep writing, and nobody does anything. */
+  async #loseDaemon(how: 'stopped' | 'frozen'): Promise<boolean> {
+    const { world } = this.#life;
+    const holders = this.#living.filter(({ isUp, engine }) => isUp && engine.volumes.size > 0);
+    if (holders.length === 0) return false;
+    const host = this.#random.pick(holders);
+    world.note(`Skein is ${how} on ${host.id}`);
+    if (how === 'stopped') host.runner.stopDaemon();
+    else host.engine.isCutOff = true;
+    await world.pause(this.#random.pick([5000, DOWN_MS, 3 * DOWN_MS]));
+    this.#revive(host);
+    return true;
   }
 
   /** The host with an image's volume or a single file stays down for minutes, and nobody does anything. */
@@ -320,6 +346,20 @@ class Run {
     },
     'a node is lost': () =>
       this.#loseNode(this.#living.filter(({ engine }) => engine.volumes.size > 0)),
+    'a crash': async () => {
+      const { engine } = this.#random.pick(this.#living);
+      for (const container of engine.running) engine.crash(container);
+    },
+    'a reboot': async () => {
+      const host = this.#random.pick(this.#living);
+      host.engine.shutDown();
+      host.runner.kill(false);
+      await this.#life.world.pause(this.#random.pick([5000, DOWN_MS]));
+      this.#revive(host);
+    },
+    'service restart': () => this.#life.user.restart(this.#part()),
+    'Skein is stopped': () => this.#loseDaemon('stopped'),
+    'Skein is frozen': () => this.#loseDaemon('frozen'),
     'a reset': () => this.#withVolume((volume) => this.#life.user.reset(volume), isLost),
     'an election': async () => this.#life.cluster.stage.begin(),
     "a step of the leader's clock": async () => this.#hasClockSteps && this.#stepClock(undefined),

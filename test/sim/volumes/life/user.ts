@@ -19,7 +19,7 @@ import { ANONYMOUS } from '../../../../src/shared/model/data/node-data.ts';
 import { hostDate } from '../../../../src/shared/model/host-time.ts';
 import { durationOf } from '../../../../src/shared/model/time.ts';
 import { Code, RpcError } from '../../../../src/shared/rpc/errors.ts';
-import { containerOf } from '../../../../src/shared/spec/edit.ts';
+import { containerOf, withTask } from '../../../../src/shared/spec/edit.ts';
 import { ServiceSpec } from '../../../../src/shared/wire/gen/specs.ts';
 import type { NamedVolume } from '../../../../src/shared/wire/gen/volumes.ts';
 import { isFile } from './host.ts';
@@ -31,6 +31,9 @@ import type { Write } from './writes.ts';
 const OPTIONS = { author: 'user', timeoutMs: 40_000 };
 
 type Said = Omit<Statement, 'isCarriedOut'> & { readonly name: string };
+
+const asksWhichVolume = (text: string, { name }: Part): boolean =>
+  text.includes(`volume ${name} has content on `);
 
 export class User {
   readonly #life: Life;
@@ -65,18 +68,39 @@ export class User {
 
   async deploy({ crashes = false, atomic = false } = {}): Promise<void> {
     const { project, world } = this.#life;
+    await this.#chooseServers();
     const onNote = (text: string): void => {
       world.note(`deploy: ${text}`);
       this.#acceptDanger(text);
     };
     const options = { ...OPTIONS, atomic, prune: true, acceptsDangers: true, onNote };
-    await deployStack(this.#client, project.nextRelease(crashes), options);
+    try {
+      await deployStack(this.#client, project.nextRelease(crashes), options);
+    } finally {
+      for (const part of project.parts) part.constraints = [];
+    }
   }
 
-  /** "Service NAME may start with your FILE, without what a removed service had written to it." */
+  /** Answers the question about a volume on two servers with a constraint, which only the next deploy has. */
+  async #chooseServers(): Promise<void> {
+    const { project, count } = this.#life;
+    for (const part of project.parts) {
+      if (part.rightNode === undefined) continue;
+      const { dangers = [] } = await planDeploy(this.#client, project.nextRelease());
+      if (dangers.some(({ text }) => asksWhichVolume(text, part))) {
+        part.constraints = [`node.hostname==${part.rightNode}`];
+        count('a constraint chooses one of two volumes');
+      }
+      part.rightNode = undefined;
+    }
+  }
+
+  /** "Service NAME may start with your FILE, without what a removed service had written to it", or any of two volumes will do. */
   #acceptDanger(text: string): void {
     const { project, invariants } = this.#life;
-    const part = project.parts.find(({ name }) => text.includes(`may start with your ${name},`));
+    const part = project.parts.find(
+      (each) => text.includes(`may start with your ${each.name},`) || asksWhichVolume(text, each),
+    );
     if (part !== undefined) invariants.note({ part, covers: () => true, isCarriedOut: () => true });
   }
 
@@ -84,6 +108,18 @@ export class User {
     await withStackLock(this.#client, { ...OPTIONS, stack: STACK, action: 'rollback' }, (lock) =>
       new ReleaseDriver(this.#client, lock, OPTIONS).rollBack(undefined),
     );
+  }
+
+  /** `skein service restart --detach` of the part's writer. */
+  async restart({ key }: Part): Promise<boolean> {
+    const service = this.#life.cluster.service(`${STACK}_writer-${key}`);
+    if (service === undefined) return false;
+    await this.#client.control.UpdateService({
+      serviceId: service.id,
+      serviceVersion: service.meta.version,
+      spec: withTask(service.spec, { forceUpdate: service.spec.task.forceUpdate + 1 }),
+    });
+    return true;
   }
 
   /** `skein run` of a tool that is not deployed. */
