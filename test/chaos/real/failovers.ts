@@ -122,10 +122,12 @@ async function keepsWriting(session: Session, forMs: number): Promise<string> {
 }
 
 /** The leader loses only the daemon of the database's host. Without a failover no loss is stated, so the check of the data allows none. */
-const noFailoverBy = (fault: Fault): Operation => ({
+const noFailoverBy = (fault: Fault, { endsWriter = false } = {}): Operation => ({
   changes: [],
   weight: 0,
   faults: [],
+  // The node is down for over a minute, and stays so until somebody acts.
+  alerts: ['node-down', 'outage'],
   prepares: true,
   async run(scene) {
     const { step, cluster } = scene;
@@ -140,6 +142,7 @@ const noFailoverBy = (fault: Fault): Operation => ({
         assert.match(stdout, /standby-stale/);
       });
     });
+    if (endsWriter) return;
     await step.claim('the volume has not failed over', async () =>
       assert.equal((await cluster.volume()).epoch, epoch),
     );
@@ -156,7 +159,8 @@ export const FAILOVERS = {
   },
   'auto-kill': noFailoverBy(LASTING_FAULTS.kill),
   'auto-freeze': noFailoverBy(LASTING_FAULTS.freeze),
-  'auto-flush': noFailoverBy(LASTING_FAULTS.killAndFlush),
+  // It ends with a restart of Docker before Skein is back. If that is slow, a failover is right.
+  'auto-flush': noFailoverBy(LASTING_FAULTS.killAndFlush, { endsWriter: true }),
 } as const satisfies Record<string, Operation>;
 
 export const DISK_FAILOVERS = {
