@@ -33,6 +33,7 @@ import { until } from '../test/support/until.ts';
 import { WAIT_MS } from '../test/support/hosts.ts';
 import { startKnot } from '../test/support/knot.ts';
 import {
+  addBackedUpFile,
   addBuiltImage,
   addPreview,
   addCarriedArchive,
@@ -338,6 +339,7 @@ async function addVolumes(a: StoredHost, b: StoredHost): Promise<void> {
   await a.until(`skein volume ls --all | grep -i 'shop_data.*standby'`);
   await a.until(`test "$(skein cert ls | grep -c valid)" = 3`);
   assert.equal((await b.daemon.stop()).code, 0);
+  await b.daemon.kill(); // Its traffic process would renew the lease of `rescued`.
   await a.until(`skein alert ls --format json | grep team | grep '"failingSince":"'`);
   await a.sh('skein alert mute team --for 2d');
   // The order to delete this stays stored while the node is down.
@@ -443,12 +445,15 @@ async function writeHost(undo: Undo, entry: string): Promise<Written> {
   const network = new LabNetwork(undo);
   const a = await StoredHost.start(undo, network, 'a', { flags: ['manager'], entry });
   await restoreItself(a, '--resume-backups');
-  await a.sh('skein token create restored --role viewer');
+  await a.sh(`
+    skein token create restored --role viewer
+    skein service create -q --name held --resolve-image never --replicas 0 busybox`);
   await restoreItself(a);
   await addUnknownBackup(a);
   await addBuiltImage(a);
   await addPreview(a);
   await addSkippedPath(a);
+  await addBackedUpFile(a);
   await addOneTimeServices(a);
   await addBoundNetwork(a);
   await addReleaseThatStays(a);

@@ -215,6 +215,15 @@ for (const name of RUNS_LONG ? oldestFirst : oldestFirst.slice(-1)) {
         skein exec sent_web -- test -e /public/page -a ! -e /public/key -a ! -e /settings/key
         test $(skein service ps -q tried_import | wc -l) = 1`);
     }
+    if (format >= 30) {
+      await host.until('skein exec users_web -- grep ana /users.json');
+      await host.sh(`
+        skein exec users_web -- sh -c 'echo lost >/users.json'
+        skein backup restore --yes users`);
+      await host.until('skein exec users_web -- grep ana /users.json');
+      await host.sh('skein service scale --detach held=1');
+      await host.until(`skein service ps --no-trunc held | grep 'backup resume'`);
+    }
     assertReadsItsFiles('a');
   });
 }

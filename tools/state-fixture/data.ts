@@ -127,6 +127,24 @@ export async function addSkippedPath(a: StoredHost): Promise<void> {
   await expectStored(a, 'a skipped path');
 }
 
+/** A written single file with a backup, whose service has listened although its file has no port. `a` must be the only node. */
+export async function addBackedUpFile(a: StoredHost): Promise<void> {
+  const backup = { to: 'vault', schedule: '0 0 29 2 *' };
+  const web = {
+    image: 'busybox',
+    command: ['httpd', '-f'],
+    stop_grace_period: '1s',
+    volumes: ['./users.json:/users.json'],
+  };
+  writeProject('users', {
+    'compose.yaml': JSON.stringify({ 'x-skein': { backup }, services: { web } }),
+    'users.json': '{"users": []}\n',
+  });
+  await a.deploySent('users');
+  await a.sh(`skein exec users_web -- sh -c 'echo ana >/users.json'; skein backup create users`);
+  await expectStored(a, "a file's volume", 'shared files', 'a task that has listened');
+}
+
 /** What the removal of a service stores about its volume and its directory. `a` must be the only node. */
 export async function addRemovedStack(a: StoredHost): Promise<void> {
   const volumes = ['data:/data', `${HOME}/given:/given`];

@@ -29,6 +29,7 @@ import { VARIABLES_CODEC } from '../../src/main/workloads/variables/stored.ts';
 import { unpackArchive } from '../../src/shared/host/file-archive.ts';
 import { archivesOf } from '../../src/shared/model/data/sent-archives.ts';
 import { hasDetectedAddress } from '../../src/shared/model/networks/public-addresses.ts';
+import { RESTART_DEFAULT_LABEL } from '../../src/shared/model/services/default-restart.ts';
 import { containerOf } from '../../src/shared/spec/edit.ts';
 import { BackupHold } from '../../src/shared/wire/gen/backups.ts';
 import {
@@ -152,6 +153,11 @@ const EXPECTED = {
   'a worker that is replaced when unhealthy': ({ services }) =>
     services.some(({ spec }) => containerOf(spec).labels['skein.unhealthy'] === 'replace'),
   'a failure in a deploy': taskLabel('failed-in-deploy'),
+  'a service that is tried once': serviceLabel(RESTART_DEFAULT_LABEL, 'once'),
+  'a task that has listened': taskLabel('listened'),
+  'shared files': serviceLabel('com.skein.shared-files', 'true'),
+  "a file's volume": ({ resources }) =>
+    volumeRecords.among(resources).some(({ name }) => name.startsWith('users_sent-file-')),
   'a port on all addresses': serviceLabel('com.skein.port.18090/tcp', 'all-addresses'),
   'a peer': serviceLabel('com.skein.peer', 'true'),
   "a service's source": serviceLabel('skein.source', 'image'),
@@ -199,6 +205,10 @@ const EXPECTED = {
     ),
   'a hold of tokens': (stored) =>
     internalSecrets(stored, 'backup-hold', BackupHold).some(({ tokenIds }) => tokenIds.length > 0),
+  'a hold of services': (stored) =>
+    internalSecrets(stored, 'backup-hold', BackupHold).some(
+      ({ services, nodeIds }) => services.length > 0 && nodeIds.length > 0,
+    ),
   'a release that stays': (stored) =>
     internalSecrets(stored, 'release', StoredRelease).some(({ stays }) => stays),
   'a kept upgrade': (stored) =>
