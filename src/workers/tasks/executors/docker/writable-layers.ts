@@ -9,10 +9,10 @@
  */
 import { mkdir, readdir, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
+import type { ContainerInspectInfo as Inspected } from 'dockerode';
 import { isVisible } from '../../../../shared/host/docker/written-volumes.ts';
 import { run } from '../../../../shared/host/run.ts';
 import { NEVER } from './interruption.ts';
-import type { Inspected } from './named-container.ts';
 
 const CTR_TIMEOUT_MS = 30_000;
 
