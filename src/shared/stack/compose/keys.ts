@@ -202,7 +202,7 @@ export const SERVICE_KEYS: Readonly<Record<string, KeySupport>> = {
   profiles: rule(see('several files', 'stack-rules.md#use-several-files')),
   restart: rule(
     differs(
-      'The default is `on-failure`, and `unless-stopped` means `always`. See [restart policy](health-check-rules.md#restart-policy). A restart makes a new container, which keeps only its volumes',
+      "The default is [`on-failure` for a server](health-check-rules.md#without-restart), and `unless-stopped` means `always`. See [restart policy](health-check-rules.md#restart-policy). A restart on the same node [keeps the container's files](health-check-rules.md#files-after-a-restart)",
     ),
   ),
   scale: same('replicas', { note: 'Same as `deploy.replicas`' }),

@@ -25,6 +25,12 @@ const STORES = {
 };
 const COUNT = 'echo run >>/tmp/runs; wc -l </tmp/runs';
 
+const withEpoch = (epoch: number) => {
+  const labels = { [RECORD_LABEL]: 'record', [EPOCH_LABEL]: String(epoch) };
+  const mount = { type: MountType.VOLUME, source: 'data', target: '/data' };
+  return { mounts: [{ ...mount, volumeOptions: { labels } }] };
+};
+
 async function open(engine: DockerEngine, directory: string) {
   const warnings: string[] = [];
   const secret = { data: new Uint8Array() };
@@ -122,11 +128,6 @@ for (const [store, flags] of Object.entries(STORES)) {
     });
 
     await t.test('unless a restore has replaced its data since', async () => {
-      const withEpoch = (epoch: number) => {
-        const labels = { [RECORD_LABEL]: 'record', [EPOCH_LABEL]: String(epoch) };
-        const mount = { type: MountType.VOLUME, source: 'data', target: '/data' };
-        return { mounts: [{ ...mount, volumeOptions: { labels } }] };
-      };
       await run('f1', '', COUNT, withEpoch(1));
       assert.equal(await run('f2', 'f1', COUNT, withEpoch(1)), '2');
       assert.equal(await run('f3', 'f2,f1', COUNT, withEpoch(2)), '1');
