@@ -52,7 +52,10 @@ async function open(engine: DockerEngine, directory: string) {
       id,
       nodeId: 'restarts',
       slot: 1,
-      annotations: { labels: earlier === '' ? {} : { [LABELS.restarts.key]: earlier } },
+      annotations: {
+        name: `app.1.${id}`,
+        labels: earlier === '' ? {} : { [LABELS.restarts.key]: earlier },
+      },
       serviceAnnotations: { name: 'app' },
       spec: { runtime: { case: 'container', value } },
     });

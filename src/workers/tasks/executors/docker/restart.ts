@@ -39,7 +39,10 @@ export class Restart {
     const earlierIds = task.annotations.labels[LABELS.restarts.key]?.split(',');
     if (earlierIds === undefined || !parts.layers.isSupported) return undefined;
     const layerOf = async (id: string): Promise<Layer | undefined> => {
-      const found = await new NamedContainer(parts, { ...task, id }).inspect(cancellation);
+      // The task's name ends in its own ID.
+      const annotations = { ...task.annotations, name: task.annotations.name.replace(task.id, id) };
+      const container = new NamedContainer(parts, { ...task, id, annotations });
+      const found = await container.inspect(cancellation);
       return found && parts.layers.of(found);
     };
     return await orWithoutFiles(parts, task, async () => {
