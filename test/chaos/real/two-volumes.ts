@@ -6,7 +6,7 @@ import { FAULTS } from './faults.ts';
 import type { Host } from './lab/host.ts';
 import type { Operation } from './step.ts';
 
-/** For the leader to start the task elsewhere, if it is going to. */
+/** For the nodes to report their volumes, or for the leader to start the task elsewhere if it is going to. */
 const SETTLE_MS = 15_000;
 
 const stackOf = (constraints: string): string => `
@@ -39,10 +39,11 @@ export const TWO_VOLUMES: Operation = {
     };
     const hasStartedOn = async (each: Host): Promise<boolean> =>
       (await each.shell(`ls ${directory}`)).includes('starts');
+    const mounts = `-v ${volume}:/data -v $RUNTIME/usr:/usr:ro`;
     for (const each of [host, peer])
-      await each.shell(
-        `docker volume create ${volume}; echo ${each.name} >${directory}/rows; sync -f ${directory}`,
-      );
+      await each.shell(`. '${cluster.options.work}/.env'
+        docker run --rm --network=none ${mounts} local/base sh -c 'echo ${each.name} >/data/rows; sync -f /data'`);
+    await sleep(SETTLE_MS);
     step.afterwards(async () => {
       await step.command(peer, 'stack', 'rm', stack);
       assert.ok(await cluster.converges(`${stack} is not removed`));
