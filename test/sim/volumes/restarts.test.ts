@@ -6,6 +6,7 @@ import { LABELS } from '../../../src/shared/model/labels/table.ts';
 import { FACTS } from '../../../src/shared/model/nodes/facts.ts';
 import { NodeSpecAvailability } from '../../../src/shared/wire/gen/specs.ts';
 import {
+  TaskState,
   UpdateConfigFailureAction,
   UpdateConfigUpdateOrder,
 } from '../../../src/shared/wire/gen/types.ts';
@@ -60,6 +61,18 @@ test('[SVC150] a crash keeps the files, also beside emptier nodes and without a 
     view.tasks.byService(cluster.service('app')!.id),
   );
   assert.equal(tasks.length, 1);
+});
+
+test('[SVC150] so does a second failure before the next task has started', async () => {
+  const { cluster, running, crash, keepsFiles } = await open(APP, 1, 0);
+  const { engine } = running();
+  const crashTwice = async () => {
+    crash();
+    const next = () => engine.containers.values().find((c) => c.status.state === TaskState.READY);
+    while (next() === undefined) await cluster.world.pass(1);
+    engine.crash(next()!);
+  };
+  assert.equal(await keepsFiles(crashTwice), true);
 });
 
 test('[SVC150] so does a reboot, for a replicated and a global service', async () => {

@@ -56,6 +56,8 @@ export class Invariants {
   readonly #statements = new Map<Statement, readonly Host[]>();
   /** The containers that still write to data that was given up, such as on a node that is cut off. */
   readonly #stale = new WeakMap<Container, { readonly deletes: boolean }>();
+  /** The containers that have started without an unreported first write. */
+  readonly #forks = new Map<Container, Part>();
   /** The directories that a command has named for deletion. */
   readonly #named = new Set<string>();
   #suspicions: Suspicion[] = [];
@@ -104,7 +106,8 @@ export class Invariants {
   }
 
   /** The first invariant. */
-  checkStart(host: Host, { task }: Container): void {
+  checkStart(host: Host, container: Container): void {
+    const { task } = container;
     const { world, project, writes, backups, count } = this.#around;
     const service = task.serviceAnnotations.name;
     const part = project.partOf(service);
@@ -143,8 +146,15 @@ export class Invariants {
       this.#markStale(part, false, (other) => other !== host);
     }
     // A replaced container on a failed node may make its first write even later, as when it is stopped at the node's return.
-    if (part.isPrivate && found.size === 0 && isExcused(UNREPORTED_WRITE))
-      this.#markStale(part, false, (other) => !other.isUp);
+    if (part.isPrivate && found.size === 0 && isExcused(UNREPORTED_WRITE)) {
+      const left = this.#markStale(part, false, (other) => !other.isUp);
+      if (left.length + missed.length > 0) this.#forks.set(container, part);
+    }
+    // Only one of the two can continue. Tasks that return to that first write give up what its replacement has yet to save.
+    for (const [fork, ofPart] of this.#forks) {
+      const isLeft = ofPart === part && found.size > 0 && !host.engine.running.includes(fork);
+      if (isLeft && part.savesAtStop) this.#stale.getOrInsert(fork, { deletes: false });
+    }
     this.#returnTo(found);
   }
 
@@ -221,13 +231,17 @@ export class Invariants {
     }
   }
 
-  #markStale(part: Part, deletes: boolean, isMeant: (host: Host) => boolean): void {
+  #markStale(part: Part, deletes: boolean, isMeant: (host: Host) => boolean): Container[] {
     const { project, hosts } = this.#around;
-    for (const container of hosts.filter(isMeant).flatMap(({ engine }) => engine.running))
-      if (project.partOf(container.task.serviceAnnotations.name) === part)
-        this.#stale.set(container, {
-          deletes: deletes || this.#stale.get(container)?.deletes === true,
-        });
+    const containers = hosts
+      .filter(isMeant)
+      .flatMap(({ engine }) => engine.running)
+      .filter(({ task }) => project.partOf(task.serviceAnnotations.name) === part);
+    for (const container of containers)
+      this.#stale.set(container, {
+        deletes: deletes || this.#stale.get(container)?.deletes === true,
+      });
+    return containers;
   }
 
   #closeStatements(): void {

@@ -15,7 +15,7 @@ import type {
 } from '../../../cluster/store/controller.ts';
 import { mayKeepVolumes, volumeHolderIn } from '../volumes/anonymous.ts';
 import { hasStarted } from '../volumes/evidence.ts';
-import { fileHolderIn } from '../volumes/restarts.ts';
+import { fileHoldersIn } from '../volumes/restarts.ts';
 import { newestFirst } from '../services/core/tasks.ts';
 import { isGlobal } from '../services/core/rules.ts';
 import { slotOf } from '../services/core/survey.ts';
@@ -235,6 +235,6 @@ function surplusOf(view: View, place: SlotOfTask, clusterLimit: number): readonl
   if (service === undefined) return [];
   const slot = slotOf(place, { isGlobal: isGlobal(service) });
   const rows = rowsOf(view, service.id, slot);
-  const holders = [volumeHolderIn(view, service, rows), fileHolderIn(service, rows)];
+  const holders = [volumeHolderIn(view, service, rows), ...fileHoldersIn(service, rows)];
   return surplus(rows, clusterLimit, attemptsOf(service), ...holders);
 }

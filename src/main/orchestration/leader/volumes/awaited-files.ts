@@ -53,7 +53,9 @@ export function awaitedLostFilesOf(view: View, service: Service, slot: number): 
 /** Whether all tasks that share a file have been sent away from the copy's node, as by a drain that came before its first write. */
 const isDeserted = (view: View, spec: ServiceSpec, { file, copy }: FileTie): boolean =>
   sharesFile(spec, file) &&
-  !tasksWithFile(view, file.secretId).some((row) => row.nodeId === copy.nodeId && isWanted(row));
+  !tasksWithFile(view, file.secretId).some(
+    (row) => row.nodeId === copy.nodeId && isWanted(row) && !hasEnded(row),
+  );
 
 /** The copy on another node that a task must get before it starts. */
 export function awaitedCopyOf(view: View, row: TaskRow, file: KeptVersion): FileTie | undefined {

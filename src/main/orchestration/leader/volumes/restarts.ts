@@ -13,7 +13,7 @@ import type { TaskRow, View } from '../../../cluster/store/view.ts';
 import { hasHold, isSurvivorOf } from '../../../workloads/volumes/backups/held-services.ts';
 import { rowsOf } from '../rows.ts';
 import { lastReportMs, newestFirst } from '../services/core/tasks.ts';
-import { hasStarted } from './evidence.ts';
+import { hasContainerId, hasStarted } from './evidence.ts';
 
 function keepsFiles(row: TaskRow): boolean {
   const { serviceAnnotations, spec } = row.shared();
@@ -23,13 +23,20 @@ function keepsFiles(row: TaskRow): boolean {
 
 const mayHaveRun = (row: TaskRow): boolean => isKept(row) && hasStarted(row);
 
-/** The task of a slot that must outlive the history limit, because its container may still have the files. */
-export function fileHolderIn({ spec }: Service, rows: readonly TaskRow[]): TaskRow | undefined {
-  if (!hasComposeDefaults(spec.annotations)) return undefined;
-  return newestFirst(rows).find(
+/**
+ * The tasks of a slot that must outlive the history limit, because their containers may still have the files.
+ * The last one may have failed before its start, as in a reboot.
+ */
+export function fileHoldersIn(
+  { spec }: Service,
+  rows: readonly TaskRow[],
+): (TaskRow | undefined)[] {
+  if (!hasComposeDefaults(spec.annotations)) return [];
+  const ended = newestFirst(rows).filter(
     (row) =>
       row.state > TaskState.STARTING && mayHaveRun(row) && isSameTask(row.shared().spec, spec.task),
   );
+  return [ended[0], ended.find(hasContainerId)];
 }
 
 /** Whether a task has kept running beside a newer one, as in a start-first update that has failed. */
