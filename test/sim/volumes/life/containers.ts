@@ -45,7 +45,6 @@ export class ContainerFiles {
     const title = `${task.serviceAnnotations.name} starts on ${host.id}`;
     if (source !== undefined) {
       const inherits = `${title} with the files of ${source.container.task.id}`;
-      assert.ok(!source.container.isRunning, `${inherits}, which still runs`);
       assert.equal(source.version, version, `${inherits}, which had another spec`);
       assert.ok(!source.isOutdated, `${inherits}, although its slot has run since`);
       this.#count("a restart with the container's files");
@@ -67,10 +66,11 @@ export class ContainerFiles {
   }
 }
 
-/** The node's part: it takes the files of the first task that the leader names, and whose container it still has. */
+/** The node's part: it takes the files of the first task that the leader names, and whose container it still has, unless that runs. */
 function sourceOf(host: Host, task: Task, runs: readonly Run[]): Run | undefined {
   const named = task.annotations.labels[LABELS.restarts.key]?.split(',') ?? [];
-  return named
+  const [source] = named
     .filter((id) => host.engine.containers.get(id)?.isRemoved === false)
-    .flatMap((id) => runs.filter(({ container }) => container.task.id === id))[0];
+    .flatMap((id) => runs.filter(({ container }) => container.task.id === id));
+  return source?.container.isRunning === true ? undefined : source;
 }
