@@ -44,7 +44,6 @@ async function open(engine: DockerEngine, directory: string) {
     { socketPath: engine.socketPath, pull: 'missing', labels: {}, ...directories },
     { info: () => undefined, warn: (_, text) => void warnings.push(text) },
   );
-  await executor.describe();
   warnings.length = 0;
   async function prepare(id: string, earlier: string, script: string, own: Init<ContainerSpec>) {
     const value = { image: 'busybox:latest', command: ['sh', '-ec', script], ...own };

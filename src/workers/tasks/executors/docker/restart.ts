@@ -37,7 +37,7 @@ export class Restart {
     dataReplacedMs: () => Promise<number>,
   ): Promise<Restart | undefined> {
     const earlierIds = task.annotations.labels[LABELS.restarts.key]?.split(',');
-    if (earlierIds === undefined || !parts.layers.isSupported) return undefined;
+    if (earlierIds === undefined || !(await parts.layers.isSupported())) return undefined;
     const layerOf = async (id: string): Promise<Layer | undefined> => {
       // The task's name ends in its own ID.
       const annotations = { ...task.annotations, name: task.annotations.name.replace(task.id, id) };

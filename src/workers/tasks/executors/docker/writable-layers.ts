@@ -9,15 +9,19 @@
  */
 import { mkdir, readdir, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import type { ContainerInspectInfo as Inspected } from 'dockerode';
+import type Docker from 'dockerode';
+import { call } from '../../../../shared/host/docker/calls.ts';
 import { isVisible } from '../../../../shared/host/docker/written-volumes.ts';
 import { run } from '../../../../shared/host/run.ts';
 import { NEVER } from './interruption.ts';
+
+type Inspected = Docker.ContainerInspectInfo;
 
 const CTR_TIMEOUT_MS = 30_000;
 
 /** The part of the engine's description that is used. Engines before 27.1 do not name their containerd. */
 export type StorageInfo = {
+  readonly DockerRootDir: string;
   readonly Driver?: string;
   readonly Containerd?: {
     readonly Address: string;
@@ -48,19 +52,34 @@ function inSnapshotter({ Address, Namespaces }: NonNullable<StorageInfo['Contain
 const receiptOf = async (layer: string, beside: string): Promise<string> =>
   join(dirname(beside), `skein-layer-${(await stat(layer, { bigint: true })).ino}`);
 
+async function locatorFor({
+  Driver,
+  Containerd,
+  DockerRootDir,
+}: StorageInfo): Promise<Locate | undefined> {
+  if (process.getuid?.() !== 0 || !(await isVisible(join(DockerRootDir, 'containers'))))
+    return undefined;
+  if (Driver === 'overlayfs' && Containerd) return inSnapshotter(Containerd);
+  return Driver === 'overlay2' ? inGraphDriver : undefined;
+}
+
 export class WritableLayers {
+  readonly #docker: Docker;
+  #info: StorageInfo | undefined;
   #locate: Locate | undefined;
 
-  get isSupported(): boolean {
-    return this.#locate !== undefined;
+  constructor(docker: Docker) {
+    this.#docker = docker;
   }
 
-  /** @param isWritable whether this process can change the engine's files */
-  configure({ Driver, Containerd }: StorageInfo, isWritable: boolean): void {
-    this.#locate = undefined;
-    if (!isWritable) return;
-    if (Driver === 'overlay2') this.#locate = inGraphDriver;
-    if (Driver === 'overlayfs' && Containerd) this.#locate = inSnapshotter(Containerd);
+  /** Whether this process can move the engine's layers. @param info its newest description, if the caller has one */
+  async isSupported(info = this.#info): Promise<boolean> {
+    if (info === undefined || info !== this.#info) {
+      const known: StorageInfo = info ?? (await call(() => this.#docker.info()));
+      this.#locate = await locatorFor(known);
+      this.#info = known;
+    }
+    return this.#locate !== undefined;
   }
 
   async of(container: Inspected): Promise<Layer> {
