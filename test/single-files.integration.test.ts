@@ -28,6 +28,7 @@ import { withServiceLabel } from '../src/shared/model/services/job-runs.ts';
 import { GROUP_CONSTRAINTS_LABEL } from '../src/shared/model/data/data-groups.ts';
 import { keptVersionsOf, OWNER_LABEL } from '../src/shared/model/data/mount-labels.ts';
 import { containerOf } from '../src/shared/spec/edit.ts';
+import { TaskState } from '../src/shared/wire/gen/types.ts';
 import { FileCopy } from '../src/shared/wire/gen/mounts.ts';
 import { Node, Task } from '../src/shared/wire/gen/objects.ts';
 import { writeFileMounts } from '../src/workers/tasks/executors/docker/file-mounts.ts';
@@ -433,6 +434,36 @@ test('[BIND45] the file of a service from version 0.8 becomes data only with its
   assert.deepEqual(homes(), [['a', false]]);
   assert.match(await deploy({ ...MOUNT, image: 'b' }), /file \.\/f now counts as data/);
   assert.deepEqual(homes(), [['a', true]]);
+});
+
+test('[BIND48] its next change asks which copy is right if replicas have written several', async (t) => {
+  const { checkout, store, service } = await open(t);
+  const { deploy } = checkout({ f: 'a = 1' });
+  const web = { ...MOUNT, deploy: { replicas: 2 } };
+  await deploy(web);
+  const { spec, ...rest } = service();
+  const { secretId } = keptVersionsOf(spec.task)[0] ?? assert.fail();
+  const asVersion08 = (writtenOn: readonly string[]) =>
+    store.update((tx) => {
+      tx.services.update({ ...service(), spec: withServiceLabel(spec, FILES_LABEL, undefined) });
+      const changedFiles = writtenOn.map((nodeId) =>
+        FileCopy.create({ secretId, nodeId, path: '/kept' }),
+      );
+      updateMountsRecord(tx, rest.id, { changedFiles }, realEnv.newId);
+    });
+  await store.update((tx) => {
+    for (const [at, id] of ['x', 'y'].entries()) {
+      tx.nodes.create(Node.create({ id, description: { hostname: id } }));
+      const state = { status: { state: TaskState.RUNNING }, desiredState: TaskState.RUNNING };
+      tx.tasks.create(Task.create({ id, serviceId: rest.id, slot: at + 1, nodeId: id, ...state }));
+    }
+  });
+  await asVersion08(['x', 'y']);
+  await assert.rejects(deploy({ ...web, image: 'b' }), /dangerous/);
+  const placement = { constraints: ['node.hostname == x'] };
+  await deploy({ ...MOUNT, deploy: { replicas: 2, placement } });
+  await asVersion08(['x']);
+  await deploy({ ...web, image: 'b' });
 });
 
 test('[BIND32] a restore names a written file, and the first step of its advice keeps the file', async (t) => {

@@ -1,4 +1,4 @@
-/** What a drain or a volume's move does to the sent files that tasks have changed (BIND15). */
+/** What a drain, a volume's move or a deploy does to the sent files that tasks have changed (BIND15). */
 import {
   type Facts,
   type Finding,
@@ -6,6 +6,8 @@ import {
   warning,
 } from '../../../../shared/client/consequences/facts.ts';
 import { skeinCommand } from '../../../../shared/client/diagnosis/diagnosis.ts';
+import { sharesFile } from '../../../../shared/model/data/data-sharing.ts';
+import { keptVersionsOf } from '../../../../shared/model/data/mount-labels.ts';
 import { isAvailable } from '../../../../shared/model/nodes/node-status.ts';
 import { printable } from '../../../../shared/restic/output.ts';
 import type { PlannedChange } from '../../../../shared/wire/gen/consequences.ts';
@@ -16,6 +18,7 @@ import {
   changedFilesOf,
   copyText,
   type FileTie,
+  reachableCopiesOf,
   staysWith,
   waysToUntie,
 } from '../node-data/file-copies.ts';
@@ -75,6 +78,34 @@ export function* leftFiles(
           tie,
           `service ${name} starts on another node without its changes to ${printable(file.name)}, which stay at ${copyText(view, copy)}`,
         );
+    }
+  }
+}
+
+/** Files that a service begins to share, although tasks have written different copies on several nodes (BIND48). */
+export function* joinedFiles(
+  view: View,
+  facts: Pick<Facts, 'services' | 'nodeIdsOf'>,
+  { specs }: PlannedChange,
+): Iterable<Finding> {
+  for (const spec of specs) {
+    const { name } = spec.annotations;
+    const before = facts.services.find((each) => each.spec.annotations.name === name)?.spec;
+    if (before === undefined) continue;
+    for (const file of keptVersionsOf(spec.task)) {
+      if (!sharesFile(spec, file) || sharesFile(before, file)) continue;
+      const nodeIds = facts.services
+        .filter((each) => keptVersionsOf(each.spec.task).some((f) => f.secretId === file.secretId))
+        .flatMap((each) => facts.nodeIdsOf(each));
+      const copies = reachableCopiesOf(view, spec, file).filter(({ nodeId }) =>
+        nodeIds.includes(nodeId),
+      );
+      if (new Set(copies.map(({ nodeId }) => nodeId)).size < 2) continue;
+      const places = new Set(copies.map((copy) => copyText(view, copy)));
+      const text =
+        `service ${name} will keep using only one of the written copies of ${printable(file.name)}: ${[...places].join(' and ')}. ` +
+        'Choose it with the placement constraint node.hostname == NODE, or keep them apart with "x-skein.bind_mounts: unpinned"';
+      yield { ...warning('left-behind', name, file.target, text), dangerous: true };
     }
   }
 }
