@@ -128,7 +128,7 @@ test('single files are sent and protected', { skip: whyNoLaptop() }, async (t) =
       await deploy(`${fileOf(3, '"./database:/database"')}x-skein: { backup: { to: vault } }`);
       const before = await inside('web', 'cat /app.ini');
       await skein('backup', 'create', 'app');
-      await inside('web', 'echo lost >>/data/app.db; echo lost >/app.ini');
+      await inside('web', 'echo lost >>/data/app.db; echo lost >/app.ini; touch /tmp/later');
       await skein('backup', 'restore', 'app', '--yes');
       await until(
         'the file is restored',
@@ -136,6 +136,7 @@ test('single files are sent and protected', { skip: whyNoLaptop() }, async (t) =
         async () => (await inside('web', 'cat /app.ini')) === before,
       );
       assert.match(await rows(), /^start-1 stop-1 (?!.*lost)/);
+      assert.doesNotMatch(await inside('web', 'ls /tmp'), /later/);
     },
   );
 

@@ -12,6 +12,7 @@ import { NEVER } from './interruption.ts';
 import type { FileMount } from './mounts.ts';
 import { NamedContainer } from './named-container.ts';
 import type { DockerParts } from './parts.ts';
+import { filesRestoredMs } from './restored-files.ts';
 import { emptyLogs } from './sqlite/empty-logs.ts';
 import { hasFiles, type Layer, moveLayer } from './writable-layers.ts';
 
@@ -54,7 +55,7 @@ export class Restart {
         if (layer === undefined || !(await hasFiles(layer))) continue;
         const { State, Created } = layer.container;
         const isOutdated =
-          (await dataReplacedMs()) >
+          Math.max(await dataReplacedMs(), await filesRestoredMs(parts.docker, task)) >
           Date.parse(State.StartedAt === NEVER ? Created : State.StartedAt);
         return State.Running || isOutdated ? undefined : new Restart(parts, task, own, layer);
       }
