@@ -6,6 +6,7 @@ import { DEFAULTS_LABEL } from '../../../model/compose-defaults.ts';
 import { hasDefaultRestart } from '../../../model/services/default-restart.ts';
 import { timestampOf } from '../../../model/time.ts';
 import { readStack } from '../../../stack/in-memory.ts';
+import { FACTS } from '../../../model/nodes/facts.ts';
 import { Node, Task } from '../../../wire/gen/objects.ts';
 import { RestartPolicyRestartCondition, TaskState } from '../../../wire/gen/types.ts';
 import type { Cluster } from '../../cluster.ts';
@@ -206,6 +207,24 @@ test('[MNG9] a deploy starts the services that have failed, and the servers that
     ]);
     assert.equal(changes.filter(({ action }) => action !== 'unchanged').length, 4);
   }));
+
+test('[MNG16] where restarts keep the files, only a cluster with several nodes gets a note', async () => {
+  const description = { engine: { plugins: [{ type: FACTS.mounts, name: 'layers' }] } };
+  for (const [ids, expected] of [
+    [['a'], []],
+    [['a', 'b'], ['moved-container']],
+  ] as const)
+    await inCluster(async (cluster, { store }) => {
+      for (const id of ids)
+        await store.update((tx) => tx.nodes.create(Node.create({ id, description })));
+      const services = { web: { image, restart: 'always' } };
+      const { differences = [] } = await deployFile(cluster, { services });
+      assert.deepEqual(
+        differences.flatMap(({ code }) => (code.endsWith('-container') ? code : [])),
+        expected,
+      );
+    });
+});
 
 test('[MNG9] [MNG16] a service that only a deploy restarts gets the note about its container', () =>
   inCluster(async (cluster) => {

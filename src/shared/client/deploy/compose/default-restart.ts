@@ -80,6 +80,15 @@ export const RESTART_DIFFERENCES = {
       mayRestart(spec, draft) && !containerOf(spec).readOnly && !keepsFiles(draft),
     isGeneral: true,
   },
+  'moved-container': {
+    text: 'a task that moves to another server, as when its own reboots, keeps only its volumes',
+    applies: (spec: ServiceSpec, draft: Draft) =>
+      mayRestart(spec, draft) &&
+      !containerOf(spec).readOnly &&
+      keepsFiles(draft) &&
+      draft.current.nodes.length > 1,
+    isGeneral: true,
+  },
   'not-run-again': {
     text: 'a deploy does not rerun an unchanged service that has finished',
     applies: (spec: ServiceSpec) => (conditionOf(spec) ?? ANY) !== ANY,
