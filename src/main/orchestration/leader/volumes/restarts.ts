@@ -55,7 +55,9 @@ function restartedBy(view: View, row: TaskRow): readonly TaskRow[] {
   const last = started.find(isAlike);
   if (last === undefined || (isWanted(last) && !hasEnded(last))) return [];
   const runs = started.splice(started.indexOf(last));
-  if (!started.every((newer) => hasOutlived(last, newer))) return [];
+  const hasNotRun = (newer: TaskRow): boolean =>
+    newer.nodeId === last.nodeId && hasEnded(newer) && !hasContainerId(newer);
+  if (!started.every((newer) => hasNotRun(newer) || hasOutlived(last, newer))) return [];
   const end = runs.findIndex((run) => run.nodeId !== last.nodeId || !isAlike(run));
   return end === -1 ? runs : runs.slice(0, end);
 }
