@@ -5,7 +5,7 @@ import {
   type KeptVersion,
   keptVersionsOf,
 } from '../../../../shared/model/data/mount-labels.ts';
-import { hasEnded, isWanted } from '../../../../shared/model/states.ts';
+import { hasEnded, isDrained, isWanted } from '../../../../shared/model/states.ts';
 import { millisOf } from '../../../../shared/model/time.ts';
 import type { Node, Service } from '../../../../shared/wire/gen/objects.ts';
 import type { ServiceSpec } from '../../../../shared/wire/gen/specs.ts';
@@ -104,7 +104,18 @@ function lastWritersOf(view: View, row: TaskRow): readonly TaskRow[] {
   });
 }
 
-/** Of those that have stopped on another node, the last to be reported, and when; Infinity while it is stopping. */
+/** Whether a drain still keeps this task, as its service's last replica, on the node with a written file that it shares. */
+function isLeavingWithWrites(view: View, row: TaskRow): boolean {
+  const spec = view.services.get(row.serviceId)?.spec;
+  if (spec === undefined || !isDrained(view.nodes.get(row.nodeId))) return false;
+  return keptVersionsOf(row.shared().spec).some(
+    (file) =>
+      sharesFile(spec, file) &&
+      changedCopiesOf(view, file).some(({ nodeId }) => nodeId === row.nodeId),
+  );
+}
+
+/** Of those that stop on another node, the last to be reported, and when; Infinity while it is stopping. */
 export function lastFileWritesOf(
   view: View,
   row: TaskRow,
@@ -112,7 +123,7 @@ export function lastFileWritesOf(
   if (row.slot === 0) return undefined;
   return lastWritersOf(view, row)
     .filter(({ nodeId }) => nodeId !== row.nodeId && copiesFiles(view.nodes.get(nodeId)))
-    .filter((last) => hasEnded(last) || !isWanted(last))
+    .filter((last) => hasEnded(last) || !isWanted(last) || isLeavingWithWrites(view, last))
     .map((last) => ({
       taskId: last.id,
       knownAtMs: hasEnded(last) ? lastReportMs(last) + REPORT_MS : Infinity,
