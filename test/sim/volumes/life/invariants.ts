@@ -58,6 +58,8 @@ export class Invariants {
   readonly #stale = new WeakMap<Container, { readonly deletes: boolean }>();
   /** The containers that have started without an unreported first write. */
   readonly #forks = new Map<Container, Part>();
+  /** The containers that were replaced on a failed node before anything was written there, and their later writes. */
+  readonly #late = new WeakSet<Container | Write>();
   /** The directories that a command has named for deletion. */
   readonly #named = new Set<string>();
   #suspicions: Suspicion[] = [];
@@ -99,6 +101,7 @@ export class Invariants {
     const { volumes } = host.engine;
     const write = writes.add(part, mount.source, volumes.get(mount.source), world.time.nowMs());
     const stale = this.#stale.get(container);
+    if (this.#late.has(container)) this.#late.add(write);
     write.isGivenUp = stale !== undefined;
     write.isDoomed = stale?.deletes === true;
     volumes.set(mount.source, write.mark);
@@ -135,7 +138,8 @@ export class Invariants {
           .values()
           .some(({ isReported }) => isReported);
       assert.ok(
-        isUnknown && isExcused(UNREPORTED_WRITE),
+        (isUnknown || missed.every((write) => this.#late.has(write))) &&
+          isExcused(UNREPORTED_WRITE),
         `${text}, and the user has not agreed to that`,
       );
       world.note(`suspicious: ${text}`);
@@ -150,6 +154,7 @@ export class Invariants {
       const left = this.#markStale(part, false, (other) => !other.isUp);
       if (left.length + missed.length > 0) this.#forks.set(container, part);
     }
+    if (part.isPrivate || part.kind === 'a sent directory') this.#markLate(part);
     // Only one of the two can continue. Tasks that return to that first write give up what its replacement has yet to save.
     for (const [fork, ofPart] of this.#forks) {
       const isLeft = ofPart === part && found.size > 0 && !host.engine.running.includes(fork);
@@ -207,6 +212,16 @@ export class Invariants {
     this.checkDisks();
     destroy();
     this.#places = this.places;
+  }
+
+  #markLate(part: Part): void {
+    const { hosts, project, writes } = this.#around;
+    for (const { engine } of hosts.filter((host) => !host.isUp))
+      for (const container of engine.running) {
+        const data = engine.volumes.get(mountsOf(container.task)[0]?.source ?? '');
+        const isOfPart = project.partOf(container.task.serviceAnnotations.name) === part;
+        if (isOfPart && writes.in(data).size === 0) this.#late.add(container);
+      }
   }
 
   #isGivenUp(write: Write): boolean {
