@@ -3,7 +3,7 @@ import { type ReferenceKind, specReferences } from '../../model/services/spec-re
 import type { Network } from '../../wire/gen/objects.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
 import { withResolved } from '../references.ts';
-import { byLowerName, type Draft, isPlaceholder, nameOf, type Stored } from './draft.ts';
+import { byLowerName, type Draft, nameOf, type Stored } from './draft.ts';
 import { currentVersions, usedAmong } from './external-versions.ts';
 import type { Versions } from './plan/payloads.ts';
 import type { PayloadKind } from './steps.ts';
@@ -16,21 +16,15 @@ export type PlannedObjects = {
   readonly configs: Versions;
 };
 
-/** Finds objects as `lookup.ts` does: by ID, by name, or by the beginning of an ID. */
+/** Finds an object by its name or full ID. A short name can be the beginning of another stack's ID (MNG270). */
 function finderOf(objects: readonly Stored[], isCaseless: boolean) {
   const byId = new Map(objects.map((object) => [object.id, object]));
   const byName = byLowerName(objects);
-  const byPrefix = new Map<string, readonly Stored[]>();
   return (reference: string): readonly Stored[] => {
     const named = byName.get(reference.toLowerCase());
     const isNamed = named !== undefined && (isCaseless || nameOf(named) === reference);
     const found = byId.get(reference) ?? (isNamed ? named : undefined);
-    if (found !== undefined) return [found];
-    return byPrefix.getOrInsertComputed(reference, () =>
-      objects.filter(
-        ({ id }) => reference !== '' && !isPlaceholder(id) && id.startsWith(reference),
-      ),
-    );
+    return found === undefined ? [] : [found];
   };
 }
 
