@@ -9,8 +9,10 @@ import { ACTIONLINT_DIRECTORY } from './support/actionlint.ts';
 
 const read = (path: string): string => readFileSync(join(import.meta.dirname, '..', path), 'utf8');
 const workflow = read('examples/ci/deploy.yml');
+/** actionlint 1.7.12 is older than GitHub's `concurrency.queue`, which a test below checks instead. */
+const LINT_ARGS = ['-ignore', '^unexpected key "queue" for "concurrency" section', '-'];
 const lint = (input: string) =>
-  spawnSync(join(ACTIONLINT_DIRECTORY, 'actionlint'), ['-'], { input, encoding: 'utf8' });
+  spawnSync(join(ACTIONLINT_DIRECTORY, 'actionlint'), LINT_ARGS, { input, encoding: 'utf8' });
 const skip = !existsSync(ACTIONLINT_DIRECTORY) && 'needs actionlint';
 
 test('the workflow passes actionlint', { skip }, () => {
@@ -42,6 +44,15 @@ test("the guide has the workflow's commands, variables and secrets", () => {
 test('production is backed up before its deploy, unless a manual run skips that', () => {
   assert.match(workflow, /backup create shop\n +if: .*!inputs\.skip_backup.*\n.* deploy shop /);
   assert.match(read('docs/guides/ci.md'), /skip_backup=true/);
+});
+
+test('only main is deployed, and no run cancels a waiting one', () => {
+  const { concurrency, jobs } = parse(workflow);
+  assert.deepEqual(concurrency, { group: 'deploy', queue: 'max' });
+  assert.deepEqual(Object.keys(jobs), ['staging', 'production']);
+  for (const job of [jobs.staging, jobs.production])
+    assert.equal(job.if, "github.ref == 'refs/heads/main'");
+  assert.match(read('docs/guides/ci.md'), /Limit both environments to `main`/);
 });
 
 test('a commit subject that begins with a hyphen is not taken for a flag', () => {

@@ -15,13 +15,18 @@ permissions:
   contents: read
 
 # One run at a time, so that production gets the build that this run has tested.
-concurrency: deploy
+# Without the queue, a push would cancel a waiting run, such as one with skip_backup.
+concurrency:
+  group: deploy
+  queue: max
 
 env:
   SKEIN_SOCKET: ${{ vars.SKEIN_SOCKET }}
 
 jobs:
   staging:
+    # A run by hand can select any branch. Also limit both environments to main, because a branch can change this file.
+    if: github.ref == 'refs/heads/main'
     runs-on: ubuntu-24.04
     environment: staging
     steps:
@@ -50,6 +55,7 @@ jobs:
 
   production:
     needs: staging
+    if: github.ref == 'refs/heads/main'
     runs-on: ubuntu-24.04
     environment: production
     steps:
