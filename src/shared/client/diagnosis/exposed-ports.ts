@@ -31,9 +31,22 @@ export const isOpenInMesh = (spec: ServiceSpec, port: PortConfig): boolean =>
   port.publishMode === PortConfigPublishMode.INGRESS &&
   !portAddresses({ spec }, port).every(isLoopback);
 
+/** An input chain cannot jump to a forward chain. A node's own text reaches a command only if it is a plain name. */
+function forwardBypassOf(node: Node, reported: string, port: MappedPort): Exposure {
+  const chain = /^\w+ [\w.-]+ [\w.-]+$/.test(reported) ? reported : 'FAMILY TABLE CHAIN';
+  const [protocol, number] = [protocolWord(port.protocol), port.publishedPort || 'PORT'];
+  const close = `nft 'table inet published { chain input { type filter hook input priority 0; iif != lo ${protocol} dport ${number} drop; }; }'`;
+  const exempt = `nft insert rule ${chain} meta l4proto ${protocol} ct original proto-dst ${number} accept`;
+  const reason =
+    `${portName(port)} on ${nodeName(node)} admits clients that the forward chain ${chain} drops. ` +
+    `Drop them in an input chain too, or close it to all other hosts with "${close}" there. If it is meant to be public, run "${exempt}"`;
+  return { reason, command: `nft list chain ${chain}` };
+}
+
 function bypassOf(node: Node, rules: DockerUserRules, port: MappedPort): Exposure | [] {
   const target = closingTarget(rules, port);
   if (target === undefined) return [];
+  if (rules.forwardChain) return forwardBypassOf(node, rules.forwardChain, port);
   const program = `${rules.ipv6 ? 'ip6tables' : 'iptables'}${rules.legacy ? '-legacy' : ''}`;
   const [protocol, number] = [protocolWord(port.protocol), port.publishedPort || 'PORT'];
   const command = `${program} -I INPUT ! -i lo -p ${protocol} --dport ${number} -j ${target}`;
@@ -48,7 +61,7 @@ function bypassOf(node: Node, rules: DockerUserRules, port: MappedPort): Exposur
 
 function bypassesOf(spec: ServiceSpec, ports: readonly PortConfig[], hosts: Hosts): Exposure[] {
   const hasRoutes = labelledRoutes(spec.annotations.labels).length > 0;
-  return hosts.reported.flatMap(({ nodeId, dockerUser }) =>
+  const all = hosts.reported.flatMap(({ nodeId, dockerUser }) =>
     dockerUser.flatMap((rules) => {
       const node = hosts.nodes.find(({ id }) => id === nodeId);
       if (node === undefined) return [];
@@ -65,6 +78,8 @@ function bypassesOf(spec: ServiceSpec, ports: readonly PortConfig[], hosts: Host
       return [...published, ...routed].flatMap((port) => bypassOf(node, rules, port));
     }),
   );
+  // A chain of the family inet is reported for IPv4 and for IPv6.
+  return [...new Map(all.map((each) => [each.reason, each])).values()];
 }
 
 function networkExposureOf(spec: ServiceSpec, port: PortConfig, hosts: Hosts): Exposure | [] {

@@ -3473,6 +3473,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['route_ports', 'routePorts', 4, 'uint32', 'repeated'],
     ['inputs', 'inputs', 5, 'string', 'repeated'],
     ['rules', 'rules', 6, 'skein.v1.FilterRule', 'repeated'],
+    ['forward_chain', 'forwardChain', 7, 'string', 'optional'],
   ],
   'skein.v1.FilterRule': [
     ['chain', 'chain', 1, 'string', 'optional'],

@@ -844,9 +844,10 @@ export type DockerUserRules = {
   readonly routePorts: readonly number[];
   readonly inputs: readonly string[];
   readonly rules: readonly FilterRule[];
+  readonly forwardChain: string;
 };
 
-const KNOWN_DockerUserRules: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6]);
+const KNOWN_DockerUserRules: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7]);
 export const DockerUserRules: Codec<DockerUserRules> = {
   name: 'skein.v1.DockerUserRules',
   create(init: Init<DockerUserRules> = {}): DockerUserRules {
@@ -857,12 +858,17 @@ export const DockerUserRules: Codec<DockerUserRules> = {
       routePorts: [...(init.routePorts ?? [])],
       inputs: [...(init.inputs ?? [])],
       rules: (init.rules ?? []).map((v) => FilterRule.create(v)),
+      forwardChain: init.forwardChain ?? '',
     };
   },
   encode: (message) => encodeWith(DockerUserRules.write, message),
   decode: (bytes) => decodeWith('skein.v1.DockerUserRules', DockerUserRules.read, bytes),
   write(w: Writer, m: DockerUserRules): void {
     let mark = 0;
+    if (m.forwardChain !== '') {
+      w.string(m.forwardChain);
+      w.varint(58);
+    }
     for (let i = m.rules.length - 1; i >= 0; i -= 1) {
       mark = w.length;
       FilterRule.write(w, m.rules[i]!);
@@ -898,6 +904,7 @@ export const DockerUserRules: Codec<DockerUserRules> = {
     const _routePorts: number[] = [];
     const _inputs: string[] = [];
     const _rules: FilterRule[] = [];
+    let _forwardChain: string = '';
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -925,6 +932,9 @@ export const DockerUserRules: Codec<DockerUserRules> = {
           _rules.push(FilterRule.read(r, (inner = r.nested(end))));
           r.leave(inner);
           break;
+        case 58:
+          _forwardChain = r.string();
+          break;
         default:
           r.skip(tag, KNOWN_DockerUserRules);
       }
@@ -936,6 +946,7 @@ export const DockerUserRules: Codec<DockerUserRules> = {
       routePorts: _routePorts,
       inputs: _inputs,
       rules: _rules,
+      forwardChain: _forwardChain,
     };
   },
 };

@@ -99,6 +99,64 @@ test('[FWL6] an input rule for the port outranks only a default for all containe
     assert.equal(advice(filtersOf(rules)), expected, rules.join('\n'));
 });
 
+const baseChain = (hook: string, [policy, ...rules]: readonly string[]): string =>
+  `\tchain ${hook} {\n\t\ttype filter hook ${hook} priority filter; policy ${policy};\n\t\t${rules.join('\n\t\t')}\n\t}\n`;
+
+/** The address families in which the port bypasses a forward chain. Each chain is its policy and its rules. */
+const bypassed = (forward: readonly string[], input = ['accept'], others: Filter[] = []): string =>
+  reportOf([
+    ...nftFilters(baseChain('forward', forward) + baseChain('input', input), 'inet host'),
+    ...others,
+  ])
+    .flatMap((host) => (closingTarget(host, PORT) ? (host.ipv6 ? '6' : '4') : []))
+    .join('');
+
+const OFFICE = 'iifname "eth0" ip saddr != 192.0.2.0/24 counter packets 0 bytes 0 drop';
+
+test('[FWL7] a drop in a forward chain counts if it would apply to the port under Docker', () => {
+  for (const [expected, ...forward] of [
+    ['4', 'accept', OFFICE],
+    ['4', 'accept', 'iifname "eth0" oifname "br-*" ip saddr != 192.0.2.2 drop'],
+    ['6', 'accept', 'oifname { "docker0", "br-*" } ip6 saddr != @office drop'],
+    ['46', 'accept', 'ip saddr @office accept', 'iifname "eth0" reject'],
+    ['46', 'accept', 'meta l4proto tcp ct original proto-dst { 22, 8081 } drop'],
+    ['46', 'accept', 'ct status dnat tcp dport != { 22, 443 } drop'],
+    ['4', 'accept', 'ct original ip daddr 203.0.113.1 drop'],
+    ['4', 'accept', 'ip daddr 172.18.0.2 tcp dport 80 drop'],
+    ['4', 'accept', 'ip daddr 172.18.0.2 accept', OFFICE],
+    ['4', 'accept', 'ip saddr @banned drop'],
+    ['4', 'accept', 'meta nfproto ipv4 drop'],
+    ['4', 'drop', 'ct state established,related accept', 'iifname "br-*" accept'],
+    ['4', 'drop', 'ip saddr 192.0.2.2 ct status dnat accept'],
+    ['4', 'drop', 'ip6 daddr fd00::/8 accept'],
+    ['', 'accept'],
+    ['', 'accept', 'iifname "eth0" oifname "eth1" drop', 'iifname "eth1" oifname "eth0" drop'],
+    ['', 'accept', 'iifname "eth0" oifname != { "docker0", "br-*" } drop'],
+    ['', 'accept', 'iifname "eth0" ct status ! dnat drop', 'ct state invalid drop'],
+    ['', 'accept', 'ip daddr 192.0.2.7 drop', 'ip saddr { 172.18.0.2, 172.19.0.0/16 } drop'],
+    ['', 'accept', 'tcp dport 8081 drop', 'tcp dport != { 80, 443 } drop', 'udp dport != 53 drop'],
+    ['', 'accept', 'meta l4proto tcp ct original proto-dst 8081 accept', OFFICE],
+    ['', 'drop', 'ct status dnat accept'],
+    ['', 'drop', 'oifname { "docker0", "br-*" } accept'],
+    ['', 'drop', 'iifname "eth0" ip daddr 172.16.0.0/12 tcp dport { 80, 443 } accept'],
+  ])
+    assert.equal(bypassed(forward), expected, forward.join('\n'));
+});
+
+test('[FWL6] [FWL7] input rules answer a forward chain as they answer DOCKER-USER', () => {
+  const allow = ['drop', 'tcp dport 8081 accept'];
+  assert.equal(bypassed(['accept', OFFICE], ['accept', OFFICE]), '');
+  assert.equal(bypassed(['accept', OFFICE], ['drop']), '');
+  assert.equal(bypassed(['accept', OFFICE], allow), '4');
+  assert.equal(bypassed(['drop'], allow), '');
+  assert.equal(bypassed(['accept', 'iifname "eth0" drop'], ['accept', OFFICE]), '6');
+  const ban = ['accept', 'ip saddr @banned drop'];
+  assert.equal(bypassed(ban, ban), '');
+  const leftOver = filtersOf(['INPUT -j DOCKER-USER']);
+  assert.equal(bypassed(['accept', OFFICE], ['accept'], leftOver), '4');
+  assert.equal(bypassed(['accept', 'jump DOCKER-USER', OFFICE]), '4');
+});
+
 test('[FWL3] a report is small, names no client, and has only the listeners that outsiders reach', () => {
   const bans = Array.from({ length: 250 }, (_, at) => `DOCKER-USER -s 192.0.2.${at}/32 -j DROP`);
   const [report = assert.fail()] = reportOf(filtersOf(bans));

@@ -1,4 +1,4 @@
-/** Summarizes DOCKER-USER and the input rules, so that a plan can judge ports that are not open yet (FWL3). Pure. */
+/** Summarizes DOCKER-USER, or a forward chain in its place, and the input rules, so that a plan can judge ports that are not open yet (FWL3). Pure. */
 import {
   containsSubnet,
   overlaps,
@@ -18,7 +18,7 @@ import {
   type PortRange,
 } from '../../../../shared/wire/gen/routes.ts';
 import { PortConfigProtocol } from '../../../../shared/wire/gen/types.ts';
-import { conditionsOf, rangesOf } from './listings.ts';
+import { conditionsOf, expression, option, rangesOf, valuesOf } from './listings.ts';
 import { type Filter, isUplink, type Statement } from './rules.ts';
 
 export type Listeners = {
@@ -40,12 +40,12 @@ const BANS_MAX = 32;
 
 /** Conditions that a new connection meets if no rule names its client. */
 const ALWAYS =
-  / (?:! (?:-s|-i|--src-range) \S+|! --match-set \S+ src|! --(?:ct)?state (?!\S*NEW)\S+|--ctorigdst \S+|--ctdir ORIGINAL|-m (?:set|iprange))|(?<!!) --tcp-flags \S+ SYN(?!\S)| (?:iif|iifname|ip6? saddr) != (?:\{[^}]*\}|\S+)/g;
+  / (?:! (?:-s|-i|--src-range) \S+|! --match-set \S+ src|! --(?:ct)?state (?!\S*NEW)\S+|--ctorigdst \S+|--ctdir ORIGINAL|-m (?:set|iprange))|(?<!!) --tcp-flags \S+ SYN(?!\S)| (?:iif|iifname|ip6? saddr) != (?:\{[^}]*\}|\S+)| ct original ip6? daddr (?:\{[^}]*\}|[^!\s]\S*)| (?:ct direction original|meta nfproto ipv[46])/g;
 const NAMES_CLIENTS = / (?:--src-range|--match-set \S+ src|--mac-source|saddr @)/;
 
-function portRanges(list: string | undefined, isNegated = false): PortRange[] {
+function portRanges(list: readonly string[] | undefined, isNegated = false): PortRange[] {
   if (list === undefined) return [];
-  const ranges = rangesOf(list.split(',')).toSorted(([a], [b]) => a - b);
+  const ranges = rangesOf(list).toSorted(([a], [b]) => a - b);
   if (!isNegated) return ranges.map(([first, last]) => ({ first, last }));
   const starts = [0, ...ranges.map(([, last]) => last + 1)];
   return starts.map((first, at) => ({ first, last: Math.max(0, (ranges[at]?.[0] ?? 65_536) - 1) }));
@@ -53,10 +53,49 @@ function portRanges(list: string | undefined, isNegated = false): PortRange[] {
 
 type Context = {
   readonly filter: Filter;
+  readonly ipv6: boolean;
+  /** The chain that the report calls DOCKER-USER is in this filter. */
+  readonly restriction: Filter;
   readonly containers: readonly Subnet[];
   /** Numbers the conditions, so that no client's address leaves the node. */
   readonly conditions: Map<string, number>;
 };
+
+/** A condition in both syntaxes. The pattern's group is a value, or a list of them. */
+type Match = Readonly<Record<Statement['syntax'], RegExp>>;
+
+const is = (iptables: string, nft: string): Match => ({
+  iptables: option(iptables),
+  nft: expression(nft),
+});
+const isNot = (iptables: string, nft: string): Match => ({
+  iptables: new RegExp(` ! ${iptables} (\\S+)`),
+  nft: expression(`${nft} !=`),
+});
+
+const MATCHES = {
+  output: is('-o', 'oif(?:name)?'),
+  otherOutput: isNot('-o', 'oif(?:name)?'),
+  otherInput: isNot('-i', 'iif(?:name)?'),
+  source: is('-s', 'ip6? saddr'),
+  destination: is('-d', '(?<!original )ip6? daddr'),
+  translated: { iptables: /(?<!!) --ctstate (DNAT)(?!\S)/, nft: / ct status (dnat)(?!\S)/ },
+  otherPorts: isNot('--dports?', 'th dport'),
+  originalPorts: is('--ctorigdstport', 'ct original proto-dst'),
+  otherOriginalPorts: isNot('--ctorigdstport', 'ct original proto-dst'),
+} satisfies Record<string, Match>;
+
+/** An `inet` table of nftables has the rules of both families. */
+const ONLY_IPV4 = / (?:ip |meta nfproto ipv4)/;
+const ONLY_IPV6 = / (?:ip6 |meta nfproto ipv6)/;
+
+const isAllBridges = (name: string): boolean => /^br-?[+*]$/.test(name);
+const isBridge = (name: string): boolean =>
+  isDockerBridge(name) || isAllBridges(name) || /^docker[+*]$/.test(name);
+
+/** nft prints a single address without a length. Undefined for a range. */
+const subnetOf = (text: string): Subnet | undefined =>
+  parseSubnet(text.includes('/') ? text : `${text}/${text.includes(':') ? 128 : 32}`);
 
 /** Undefined if the rule is not about connections from other hosts to a container or a port. */
 function ruleOf(
@@ -64,29 +103,35 @@ function ruleOf(
   context: Context,
   isOfDocker: boolean,
 ): FilterRule | undefined {
-  const { filter, containers, conditions } = context;
-  let { text } = statement;
-  const take = (pattern: RegExp): string | undefined => {
-    const value = pattern.exec(text)?.[1];
+  const { filter, ipv6, containers, conditions } = context;
+  const { syntax, action } = statement;
+  if ((ipv6 ? ONLY_IPV4 : ONLY_IPV6).test(statement.text)) return undefined;
+  let text = statement.text.replace(/ (tcp|udp)(?= dport != )/, ' meta l4proto $1 th');
+  const take = ({ [syntax]: pattern }: Match): string[] | undefined => {
+    const values = valuesOf(pattern, text);
     text = text.replace(pattern, '');
-    return value;
+    return values;
   };
-  const output = take(/(?<!!) -o (\S+)/);
-  if (output !== undefined && !isDockerBridge(output) && !/^(?:br-?|docker)\+$/.test(output))
+  const outputs = take(MATCHES.output);
+  if (outputs?.some(isBridge) === false) return undefined;
+  if (valuesOf(MATCHES.otherOutput[syntax], text)?.some(isAllBridges)) return undefined;
+  if (take(MATCHES.otherInput)?.some((name) => isUplink(filter, name))) return undefined;
+  const sources = valuesOf(MATCHES.source[syntax], text)?.map(subnetOf);
+  if (sources?.every((it) => it && containers.some((subnet) => containsSubnet(subnet, it))))
     return undefined;
-  if (isUplink(filter, take(/ ! -i (\S+)/) ?? '')) return undefined;
-  const source = parseSubnet(/(?<!!) -s (\S+)/.exec(text)?.[1] ?? '');
-  if (source && containers.some((subnet) => containsSubnet(subnet, source))) return undefined;
-  const destination = isOfDocker ? parseSubnet(take(/(?<!!) -d (\S+)/) ?? '') : undefined;
-  if (destination && !containers.some((subnet) => overlaps(subnet, destination))) return undefined;
+  const destinations = (isOfDocker ? take(MATCHES.destination) : undefined)
+    ?.map(subnetOf)
+    .filter((it) => !it || containers.some((subnet) => overlaps(subnet, it)));
+  if (destinations?.length === 0) return undefined;
   // A rule that opens one container says nothing about the others.
-  if (destination?.prefix === 32 && ['accept', 'return'].includes(statement.action))
-    return undefined;
-  const translated = take(/(?<!!) --ctstate (DNAT)(?!\S)/);
-  const otherPorts = portRanges(take(/ ! --dports? (\S+)/), true);
+  const isForOne = destinations?.every((it) => !it || it.prefix === (ipv6 ? 128 : 32));
+  if (isForOne && ['accept', 'return'].includes(action)) return undefined;
+  if (isOfDocker && / ct status !=? dnat(?!\S)/.test(text)) return undefined;
+  const translated = take(MATCHES.translated);
+  const otherPorts = portRanges(take(MATCHES.otherPorts), true);
   const originalPorts = [
-    ...portRanges(take(/ ! --ctorigdstport (\S+)/), true),
-    ...portRanges(take(/ --ctorigdstport (\S+)/)),
+    ...portRanges(take(MATCHES.otherOriginalPorts), true),
+    ...portRanges(take(MATCHES.originalPorts)),
   ];
   const read = conditionsOf({ ...statement, text: text.replaceAll(ALWAYS, '') });
   if (read === undefined) return undefined;
@@ -94,11 +139,11 @@ function ruleOf(
   const named = clients.some((name) => isUplink(filter, name)) ? [] : clients;
   const unnamed = rest.trim() === '' ? 'all' : 'unknown';
   return FilterRule.create({
-    action: statement.action,
+    action,
     protocols,
     ports: ports?.map(([first, last]) => ({ first, last })) ?? otherPorts,
     originalPorts,
-    onlyForwarded: (output ?? destination ?? translated) !== undefined,
+    onlyForwarded: (outputs ?? destinations ?? translated) !== undefined,
     clients: named.length > 0 || NAMES_CLIENTS.test(rest) ? 'named' : unnamed,
     condition: conditions.getOrInsert(`${named.join()} ${rest.trim()}`, conditions.size),
   });
@@ -108,16 +153,17 @@ function ruleOf(
 function rulesFrom(start: string, prefix: string, context: Context): FilterRule[] {
   const rules: FilterRule[] = [];
   const chains = new Set([start]);
+  const { filter, restriction } = context;
   for (const chain of chains) {
     let bans = 0;
-    for (const statement of context.filter.statements.get(chain) ?? []) {
+    for (const statement of filter.statements.get(chain) ?? []) {
       const { action, target = '' } = statement;
-      const rule = ruleOf(statement, context, start === DOCKER_USER);
+      const rule = ruleOf(statement, context, start === DOCKER_USER || filter.isForward === true);
       if (rule === undefined) continue;
       const isForAllPorts = rule.ports.length + rule.originalPorts.length === 0;
       if (action === 'drop' && rule.clients === 'named' && isForAllPorts && (bans += 1) > BANS_MAX)
         continue;
-      const isShared = target === DOCKER_USER;
+      const isShared = target === DOCKER_USER && filter === restriction && !filter.isForward;
       if (!isShared) chains.add(target);
       rules.push({ ...rule, chain: prefix + chain, target: isShared ? target : prefix + target });
     }
@@ -125,18 +171,23 @@ function rulesFrom(start: string, prefix: string, context: Context): FilterRule[
   return rules;
 }
 
-/** An input chain that ends with its policy. */
-function inputRules(chain: string, context: Context): FilterRule[] {
-  const { input, dropsByDefault } = context.filter;
+/** A chain with a hook, followed by its policy. */
+function baseRules(chain: string, context: Context): FilterRule[] {
+  const { input, dropsByDefault, isForward = false } = context.filter;
   const always = FilterRule.create({ chain, protocols: PROTOCOLS, clients: 'all' });
+  // Docker's own proxy serves the IPv6 clients of a network without IPv6, so a host need not forward them.
+  const drops = dropsByDefault && !(isForward && context.ipv6);
   return [
     { ...always, action: 'jump', target: `${chain} ${input}` },
-    { ...always, action: dropsByDefault ? 'drop' : 'accept' },
+    { ...always, action: drops ? 'drop' : 'accept', onlyForwarded: isForward },
     ...rulesFrom(input, `${chain} `, context),
   ];
 }
 
-/** One entry for each DOCKER-USER that drops anything, so usually none. */
+const isOfFamily = ({ table }: Filter, ipv6: boolean): boolean =>
+  !table.startsWith(ipv6 ? 'ip ' : 'ip6 ');
+
+/** One entry for each DOCKER-USER or forward chain that drops anything in an address family, so usually none. */
 export function dockerUserRules(
   filters: readonly Filter[],
   { publish, routes }: Listeners,
@@ -144,32 +195,38 @@ export function dockerUserRules(
 ): DockerUserRules[] {
   const bridges = host.filter(({ device }) => isDockerBridge(device)).map(({ cidr }) => cidr);
   const containers = [...DOCKER_POOLS, ...bridges].flatMap((cidr) => parseSubnet(cidr) ?? []);
-  return filters.flatMap((filter) => {
-    const context = { filter, containers, conditions: new Map<string, number>() };
-    const rules = rulesFrom(DOCKER_USER, '', context);
+  const perFamily = filters.flatMap((filter) =>
+    [false, true].filter((ipv6) => isOfFamily(filter, ipv6)).map((ipv6) => ({ filter, ipv6 })),
+  );
+  return perFamily.flatMap(({ filter, ipv6 }) => {
+    const conditions = new Map<string, number>();
+    const context = { filter, ipv6, restriction: filter, containers, conditions };
+    const rules = filter.isForward
+      ? baseRules(DOCKER_USER, context)
+      : rulesFrom(DOCKER_USER, '', context);
     if (rules.every(({ action }) => action !== 'drop')) return [];
-    const ipv6 = filter.table.startsWith('ip6 ');
     const own = host
       .filter(
         ({ device, address }) =>
           isUplink(filter, device) || isPublicListener(address) || isPublicIpv6(address),
       )
       .map(({ address }) => address);
-    const isOfFamily = (address: string): boolean => address.includes(':') === ipv6;
+    const hasFamily = (address: string): boolean => address.includes(':') === ipv6;
     const isReached = (address: string): boolean =>
-      address === '::' || (isOfFamily(address) && (isWildcard(address) || own.includes(address)));
-    const wildcards = publish.some(isReached) ? ['', ...[ALL_IPV4].filter(isOfFamily)] : [];
-    const inputs = filters.filter(({ table }) => !table.startsWith(ipv6 ? 'ip ' : 'ip6 '));
+      address === '::' || (hasFamily(address) && (isWildcard(address) || own.includes(address)));
+    const wildcards = publish.some(isReached) ? ['', ...[ALL_IPV4].filter(hasFamily)] : [];
+    const inputs = filters.filter((each) => !each.isForward && isOfFamily(each, ipv6));
     return {
       ipv6,
       legacy: filter.isLegacy === true,
-      addresses: ['::', ...wildcards, ...own.filter(isOfFamily)],
+      forwardChain: filter.isForward ? `${filter.table} ${filter.input}` : '',
+      addresses: ['::', ...wildcards, ...own.filter(hasFamily)],
       routePorts: [
         ...new Set(routes.filter((each) => isReached(each.host)).map(({ port }) => port)),
       ],
       inputs: inputs.map((_, at) => `input ${at}`),
       rules: rules.concat(
-        inputs.flatMap((each, at) => inputRules(`input ${at}`, { ...context, filter: each })),
+        inputs.flatMap((each, at) => baseRules(`input ${at}`, { ...context, filter: each })),
       ),
     };
   });

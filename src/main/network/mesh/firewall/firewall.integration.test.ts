@@ -175,6 +175,56 @@ test(
   `),
 );
 
+/** Only the forward chain `own` is the administrator's. The others drop as Docker, firewalld and Skein's tables do. */
+const FORWARD_CHAINS = [
+  ['inet firewalld', 'filter_FORWARD', 'reject'],
+  ['inet skein_a', 'forward', 'drop'],
+  ['inet office', 'own', 'iifname "wan" oifname "br-*" ip saddr != 192.0.2.2 counter drop'],
+  ['ip docker-bridges', 'filter-FORWARD', 'oifname "docker0" drop'],
+].map(
+  ([table, chain, rule]) =>
+    `table ${table} { chain ${chain} { type filter hook forward priority 0; ${rule}; }; }\n`,
+);
+
+test(
+  "[FWL7] a host's own forward chain counts once Docker uses nftables, and both advised commands work",
+  { skip: whyNot() },
+  () =>
+    onHost(`
+    import { createServer } from 'node:net';
+    import { exposuresOf } from '../../../../shared/client/diagnosis/exposed-ports.ts';
+    import { Node, Service } from '../../../../shared/wire/gen/objects.ts';
+    sh('mount -t tmpfs none /run; ip netns add client; ip link add wan up type veth peer eth0 netns client');
+    sh('ip address add 192.0.2.1/24 dev wan; ip -n client link set eth0 up; ip -n client address add 192.0.2.9/24 dev eth0');
+    sh('iptables-nft -P FORWARD DROP; iptables-nft -A INPUT -i lo -j ACCEPT');
+    const tables = ${JSON.stringify(FORWARD_CHAINS)};
+    const ports = [8081, 8082].map((publishedPort) => ({ publishedPort, targetPort: 80 }));
+    const { spec } = Service.create({ spec: { endpoint: { ports } } });
+    const exposures = async () => {
+      const filters = (await readNftables()).map((filter) => ({ ...filter, uplinks: ['wan'] }));
+      const dockerUser = dockerUserRules(filters, { publish: ['::'], routes: [] }, []);
+      const hosts = { nodes: [Node.create({ id: 'a' })], reported: [{ nodeId: 'a', dockerUser }] };
+      return exposuresOf(spec, spec.endpoint.ports, hosts);
+    };
+    sh('cat | nft -f -', tables.slice(0, -1).join(''));
+    assert.deepEqual(await exposures(), []);
+    sh('cat | nft -f -', tables.at(-1));
+    const [first, second, ...others] = await exposures();
+    assert.deepEqual(others, []);
+    assert.match(sh(first.command).toString(), /saddr != 192.0.2.2/);
+    assert.ok(first.reason.length < 450);
+    await expect(tcp(8081), []);
+    createServer((socket) => socket.destroy()).listen(8081).unref();
+    const connect = (seconds) => sh('ip netns exec client timeout ' + seconds + ' bash -c ": </dev/tcp/192.0.2.1/8081"');
+    connect(60);
+    sh(/with "(.*?)" there/.exec(first.reason)[1]);
+    assert.throws(() => connect(0.5));
+    assert.deepEqual(await exposures(), [second]);
+    sh(/public, run "(.*)"/.exec(second.reason)[1]);
+    assert.deepEqual(await exposures(), []);
+  `),
+);
+
 /** A DNS server with its rules, and a container that queries it. The periodic checks never run. */
 const RESOLVER = `
   import { createSocket } from 'node:dgram';

@@ -42,7 +42,7 @@ const sources = (subnets: readonly string[]): Meaning =>
     ? undefined
     : { clients: subnets.map((subnet) => subnet.replace(/(?<=\.\d+)\/32$|\/128$/, '')) };
 
-const option = (name: string): RegExp => new RegExp(`(?<!!) (?:${name}) (\\S+)`);
+export const option = (name: string): RegExp => new RegExp(`(?<!!) (?:${name}) (\\S+)`);
 
 const IPTABLES: readonly Condition[] = [
   [option('-p'), protocols],
@@ -55,7 +55,7 @@ const IPTABLES: readonly Condition[] = [
 ];
 
 /** Matches no comparison, concatenation or named set. */
-const expression = (name: string): RegExp =>
+export const expression = (name: string): RegExp =>
   new RegExp(`(?<! \\.) (?:${name}) (\\{[^}]*\\}|[\\w":]\\S*)(?!\\S| [./] )`);
 
 const NFT: readonly Condition[] = [
@@ -70,6 +70,10 @@ const NFT: readonly Condition[] = [
   [expression('ip6? saddr'), sources],
 ];
 
+/** The pattern's group, as a list. */
+export const valuesOf = (pattern: RegExp, text: string): string[] | undefined =>
+  pattern.exec(text)?.[1]?.match(/[^\s{},"]+/g) ?? undefined;
+
 /** Skein's rules let only containers in. */
 const OWN_RULE = /comment "skein: /;
 
@@ -81,7 +85,7 @@ export function conditionsOf({ text, syntax }: Statement): Conditions | undefine
   let read: Conditions = { rest: text };
   for (const [pattern, meaningOf] of syntax === 'nft' ? NFT : IPTABLES) {
     const { rest } = read;
-    const values = pattern.exec(rest)?.[1]?.match(/[^\s{},"]+/g);
+    const values = valuesOf(pattern, rest);
     const meaning = values ? meaningOf(values) : undefined;
     if (meaning === 'never') return undefined;
     if (meaning !== undefined) read = { ...read, ...meaning, rest: rest.replace(pattern, '') };
@@ -163,12 +167,14 @@ export function nftFilters(listing: string, table: string): Filter[] {
     const own = lines.flatMap(nftRules);
     statements.set(name, own);
     chains.set(name, own.flatMap(ruleOf));
-    const policy = /^\t\ttype filter hook input .* policy (\w+);/m.exec(body)?.[1];
+    const [, hook, policy] =
+      /^\t\ttype filter hook (input|forward) .* policy (\w+);/m.exec(body) ?? [];
     if (policy !== undefined)
       filters.push({
         firewall,
         table,
         input: name,
+        isForward: hook === 'forward',
         dropsByDefault: policy === 'drop',
         chains,
         statements,

@@ -1,4 +1,4 @@
-/** Reads the host's input rules and DOCKER-USER from nftables and from both backends of iptables. It changes nothing. */
+/** Reads the host's input rules and its restrictions for Docker from nftables and from both backends of iptables. It changes nothing. */
 import { readFileSync } from 'node:fs';
 import { networkInterfaces } from 'node:os';
 import { hasLegacyTable } from '../../../../shared/host/firewall-changes.ts';
@@ -8,6 +8,10 @@ import type { Filter } from './rules.ts';
 import type { HostAddress } from './docker-user.ts';
 
 const FAMILIES = ['ip', 'ip6'];
+/** Docker has this table only with its nftables backend, which has no DOCKER-USER. */
+const DOCKER_TABLE = /^table ip6? docker-bridges \{/m;
+/** As `FAMILY TABLE CHAIN`: the forward chains of Docker, of firewalld, and of iptables, which include ufw's. */
+const MANAGED = /^\S+ (?:docker-bridges|firewalld) |^ip6? (?:filter|mangle|security) FORWARD$/;
 
 /** Empty if the program is not installed. */
 async function list(program: string, ...words: readonly string[]): Promise<string> {
@@ -27,7 +31,9 @@ async function readIptables(family: string, backend: 'nft' | 'legacy'): Promise<
 /** Of the named sets, only those with ports are read: lists of banned addresses can be huge. */
 async function readTable(table: string): Promise<Filter[]> {
   let listing = await list('nft', '--terse', `list table ${table}`);
-  for (const name of new Set(listing.match(/(?<=(?<! \.)\s\w+ dport @)\S+/g))) {
+  for (const name of new Set(
+    listing.match(/(?<=(?<! \.)\s\w+ (?:dport|proto-dst)(?: !=)? @)\S+/g),
+  )) {
     const set = await list('nft', `list set ${table} ${name}`);
     const elements = /elements = (\{[^}]*\})/.exec(set)?.[1]?.replaceAll(/\s+/g, ' ');
     if (elements !== undefined) listing = listing.replaceAll(` @${name} `, () => ` ${elements} `);
@@ -46,9 +52,16 @@ export async function readNftables(): Promise<Filter[]> {
     // Neither program can print all rules of the other.
     const isOfIptables =
       family !== 'inet' && name === 'filter' && /chain (?:INPUT|DOCKER-USER) \{/.test(body);
-    if (!isOfIptables && !body.includes('type filter hook input ')) continue;
     const found = isOfIptables ? await readIptables(family, 'nft') : [];
-    filters.push(...(found.length > 0 ? found : await readTable(`${family} ${name}`)));
+    filters.push(...found);
+    const hasInputs =
+      found.length === 0 && (isOfIptables || body.includes('type filter hook input '));
+    const forwards = (
+      body.match(/(?<=\tchain )\S+(?= \{[^}]*type filter hook forward )/g) ?? []
+    ).filter((chain) => DOCKER_TABLE.test(chains) && !MANAGED.test(`${family} ${name} ${chain}`));
+    if (!hasInputs && forwards.length === 0) continue;
+    for (const filter of await readTable(`${family} ${name}`))
+      if (filter.isForward ? forwards.includes(filter.input) : hasInputs) filters.push(filter);
   }
   return filters;
 }

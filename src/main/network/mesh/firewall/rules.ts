@@ -22,13 +22,15 @@ export type Statement = Pick<Rule, 'action' | 'target'> & {
   readonly syntax: 'iptables' | 'nft';
 };
 
-/** A chain that gets all incoming packets, with the other chains of its table. */
+/** A chain that gets all incoming packets, or all forwarded ones, with the other chains of its table. */
 export type Filter = {
   /** As in `BlockedPort`. */
   readonly firewall: string;
   /** Family and name, such as `inet filter`. */
   readonly table: string;
   readonly input: string;
+  /** `input` gets the forwarded packets. Published ports do not pass it, although Docker's do. */
+  readonly isForward?: boolean;
   readonly dropsByDefault: boolean;
   readonly chains: ReadonlyMap<string, readonly Rule[]>;
   readonly statements: ReadonlyMap<string, readonly Statement[]>;
@@ -114,6 +116,7 @@ function blockerOf(
 ): Filter | undefined {
   let blocker: Filter | undefined;
   for (const filter of filters) {
+    if (filter.isForward) continue;
     const outcome = outcomeOf({ filter, port, exceptions });
     const isIpv6 = filter.table.startsWith('ip6 ');
     if (outcome === 'denied' || (isIpv6 && outcome === 'allowed')) return undefined;
