@@ -84,6 +84,18 @@ export type ProjectFiles = {
   readonly around: FileContext;
   /** The stack's name, if it is listed only by a pattern. */
   readonly preview?: string;
+  /** The stack's key in `x-skein.stacks`, and all entries. The cluster of `skein up` has none. */
+  readonly listing?: { readonly key: string; readonly entries: () => readonly ListedEntry[] };
+};
+
+/** The files of an entry, without what flags add. */
+export type ListedEntry = {
+  readonly key: string;
+  readonly composeFiles: readonly string[];
+  readonly envFiles: readonly string[];
+  /** Set if the entry inherits that file. */
+  readonly dotEnv: string | undefined;
+  readonly around: FileContext;
 };
 
 /** Those of a project without `x-skein.stacks`. @throws CommandError */
@@ -231,9 +243,10 @@ export class StackList {
     projectContext({ 'env-file': this.#envFilesOf(stack) });
   }
 
-  /** @throws CommandError if `--env-file` could not name this file either */
-  refuseOthersEnvFile(stack: string, path: string): void {
-    new StackList(this.#entries, { ...this.#flags, 'env-file': [path] }).summaryFilesOf(stack);
+  /** Like `summaryFilesOf`, as if `--env-file` named this file. @throws CommandError if only other entries have it */
+  filesWithEnvFile(stack: string, path: string): ProjectFiles {
+    const flags = { ...this.#flags, 'env-file': [path] };
+    return new StackList(this.#entries, flags).summaryFilesOf(stack);
   }
 
   /** `skein up` is for development, so it gets the override file, and an entry's files only if the shell names it. */
@@ -282,7 +295,16 @@ export class StackList {
         ExitCode.USAGE,
       );
     }
-    return files;
+    const entries = () => this.keys.map((key) => this.#entryOf(key));
+    return { ...files, listing: { key: this.#keyOf(stack), entries } };
+  }
+
+  #entryOf(key: string): ListedEntry {
+    const envFiles = this.#envFilesOf(key);
+    const list = new StackList(this.#entries, { 'compose-file': [this.#first], 'env-file': [] });
+    const { paths, around } = list.#files(key, envFiles.filter(isReadable));
+    const [dotEnv] = envFiles.length === 0 ? this.#envFilesOrDefaultOf(key) : [];
+    return { key, composeFiles: paths.slice(1), envFiles, dotEnv, around };
   }
 
   /** @param read those of the entry's env files that are read */
@@ -317,6 +339,15 @@ export class StackList {
 
 /** A name that stands for the pattern where the files need one. Any other name stays as it is. */
 const exampleOf = (stack: string): string => stack.replace('*', '1');
+
+function isReadable(path: string): boolean {
+  try {
+    accessSync(path, constants.R_OK);
+    return true;
+  } catch {
+    return false;
+  }
+}
 
 const isSame = (path: string, other: string): boolean =>
   resolve(path) === resolve(other) || machine.isSameFile?.(path, other) === true;

@@ -13,10 +13,10 @@ import {
 } from '../../shared/stack/outside.ts';
 import { noteLines, problemLines } from '../../shared/stack/problems.ts';
 import { printFileNotes } from './deploy/brief-plan.ts';
-import { refuseInheritedFiles } from './key-files/preview-files.ts';
+import { withFileOwners } from './key-files/file-owners.ts';
 import { CommandError } from './command-error.ts';
 import type { Terminal } from './terminal/terminal.ts';
-import { type ProjectFlags, projectFlags } from './project.ts';
+import { type ProjectFiles, type ProjectFlags, projectFlags } from './project.ts';
 import { invalid, projectSources, stackFiles, subjectOf } from './project-sources.ts';
 import { namesText, warningsOf } from './present/plan.ts';
 import {
@@ -108,7 +108,6 @@ export async function desiredStack(
     },
   );
   const { desired, outside } = result;
-  await refuseInheritedFiles(files, outside);
   if (fetched !== undefined) requireComparable(desired, fetched.stored);
   const notes = problemLines(desired.notes);
   if (flags.strict && notes.length > 0) {
@@ -160,14 +159,15 @@ export function printVariables(terminal: Terminal, { fetched }: ProjectStack): v
     terminal.err(`Variables: ${fetched.count} from the cluster; .env is not used\n`);
 }
 
-/** Like `whole`, for files that may use stored variables. */
+/** Like `whole`, for files that may use stored variables, or files of other stacks. */
 export async function wholeProject<T>(
   name: string,
-  project: Reading,
+  project: Reading & ProjectFiles,
   read: (around: FileContext) => T,
 ): Promise<{ readonly result: T; readonly fetched?: Fetched }> {
   try {
-    return await readWithVariables(project, read);
+    const around = await withFileOwners(project, project.sources);
+    return await readWithVariables({ ...project, around }, read);
   } catch (error) {
     throw invalid(subjectOf(name, project.around), error);
   }

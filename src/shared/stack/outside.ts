@@ -31,16 +31,16 @@ export type FileContext = {
   readonly listed?: {
     /** The absolute paths of the env files that belong to other stacks, which may include `.env`. */
     readonly foreignEnvFiles: readonly string[];
+    /** By their real paths, the untracked files that belong to other stacks, each with the cause and fix of its refusal. */
+    readonly foreignFiles?: ReadonlyMap<string, string>;
   };
 };
 
 /** Where a project's Compose files are on this machine. */
-export type LocalProject = {
+export type LocalProject = Partial<NonNullable<FileContext['listed']>> & {
   readonly directory: string;
   /** Whether they have `x-skein.variables: cluster`, also if this command reads `.env`. */
   readonly hasStoredVariables: boolean;
-  /** As in `FileContext.listed`. */
-  readonly foreignEnvFiles?: readonly string[];
 };
 
 /** An `env_file` or `label_file` of a service. */
@@ -71,8 +71,8 @@ const ABSENT = ['ENOENT', 'EISDIR'];
 /** The error of a text that needs a stored value, before those are fetched. */
 export const NOT_FETCHED = 'this value depends on the stored variables';
 
-/** The cause in the error for another stack's env file. */
-export const FOREIGN_FILE = "it is not this stack's env_file in x-skein.stacks";
+/** Part of the error for another stack's file. */
+export const FOREIGN_FILE = 'in x-skein.stacks';
 
 export class Outside {
   readonly #path: string;
@@ -88,8 +88,8 @@ export class Outside {
   readonly relativeBinds = new Map<string, string>();
   /** The same for sources that start with `$PWD`. */
   readonly pwdBinds = new Map<string, string>();
-  /** The absolute path of each file that was read, and where it is named. */
-  readonly filesRead: { readonly path: string; readonly place: SourcePosition }[] = [];
+  /** The absolute paths of the files of variables that services and includes have asked for. */
+  readonly variableFiles = new Set<string>();
   #usedPwd: string | undefined;
   /** Set if they replace `.env`. */
   #stored: StoredVariables | undefined;
@@ -121,7 +121,12 @@ export class Outside {
     const ofProcess = this.#ofProcess(name);
     if (ofProcess !== undefined) return { value: ofProcess, from: 'shell' };
     const value = this.#ownDotEnv().get(name);
-    return value === undefined || this.#isReplaced(name) ? undefined : { value, from: 'env-file' };
+    if (value === undefined || this.#isReplaced(name)) return undefined;
+    const isOfDotEnv = this.#around.envFiles === undefined && !isComposeSetting(name);
+    const cause = isOfDotEnv ? this.#whyForeign('.env') : undefined;
+    if (cause === undefined) return { value, from: 'env-file' };
+    const text = `cannot take ${name} from .env: ${cause}`;
+    throw new ConfigError([{ file: this.#path, line: 1, column: 1, text }]);
   }
 
   /** Whether the stored variables replace what `#ownDotEnv` has for the name. */
@@ -176,23 +181,40 @@ export class Outside {
     return this.pathOf(name) === this.pathOf('.env');
   }
 
-  /** Whether `x-skein.stacks` gives this env file to other stacks only. */
+  /** Whether this is another entry's env file, or a `.env` that belongs to other stacks. */
   isForeign(name: string): boolean {
-    if (this.#stored !== undefined && this.isDotEnv(name)) return false;
-    const { listed, isSameFile } = this.#around;
-    return (listed?.foreignEnvFiles ?? []).some(
+    if (this.isDotEnv(name)) return this.#whyForeign(name) !== undefined;
+    return this.#among(name, this.#around.listed?.foreignEnvFiles) !== undefined;
+  }
+
+  #among(name: string, paths: Iterable<string> = []): string | undefined {
+    if (this.#stored !== undefined && this.isDotEnv(name)) return undefined;
+    const { isSameFile } = this.#around;
+    return Iterator.from(paths).find(
       (path) => path === this.pathOf(name) || isSameFile?.(path, this.pathOf(name)) === true,
     );
   }
 
-  /** The file on this machine may have the values of another stack. @throws SyntaxProblem */
-  refuseDotEnv(name: string): void {
-    if (this.isForeign(name)) {
-      throw new SyntaxProblem(
-        `cannot use the file ${name}: ${FOREIGN_FILE}, so it may have another stack's passwords; ` +
-          "name the stack's own file instead, or use stored variables",
+  /** Undefined unless the file belongs to other stacks. */
+  #whyForeign(name: string): string | undefined {
+    if (this.#among(name, this.#around.listed?.foreignEnvFiles) !== undefined) {
+      return (
+        `it is not this stack's env_file ${FOREIGN_FILE}, so it may have another stack's passwords; ` +
+        "name the stack's own file instead, or use stored variables"
       );
     }
+    const files = this.#around.listed?.foreignFiles;
+    return files?.get(this.#among(name, files.keys()) ?? '');
+  }
+
+  #refuseForeign(name: string): void {
+    const cause = this.#whyForeign(name);
+    if (cause !== undefined) throw new SyntaxProblem(`cannot use the file ${name}: ${cause}`);
+  }
+
+  /** The file on this machine may have the values of another stack. @throws SyntaxProblem */
+  refuseDotEnv(name: string): void {
+    this.#refuseForeign(name);
     if (this.#stored === undefined) return;
     const fix = 'pass them with "env_file: .env"';
     if (this.isDotEnv(name))
@@ -293,7 +315,6 @@ export class Outside {
       throw new ConfigError([{ ...place, text: `cannot read "${name}": ${FILE_TOO_LARGE}` }]);
     }
     this.budget.spend(place, { text: bytes.length });
-    this.filesRead.push({ path: this.pathOf(name), place });
     return bytes;
   }
 
@@ -312,6 +333,7 @@ export class Outside {
     if (!pwd || !`${mount.source}/`.startsWith(`${pwd}/`)) return;
     // `$PWD` may lead through a symbolic link, which must not become part of the name.
     const path = resolve(`.${mount.source.slice(pwd.length)}`);
+    this.#refuseForeign(path);
     this.pwdBinds.set(bindKey(mount), this.#nameOf(path, '.'));
   }
 
@@ -321,12 +343,17 @@ export class Outside {
     return isAbove ? path : `${start}/${path}`.replace(/\/$/, '');
   }
 
+  canResolve(name: string): boolean {
+    const hasHome = this.#around.environment['HOME'] !== undefined;
+    return !name.startsWith('~') || (hasHome && /^~(?:\/|$)/.test(name));
+  }
+
   /** Resolves a path from the file's directory, or with `~` from the home directory. */
   pathOf(name: string): string {
     const [, user, rest = ''] = /^~([^/]*)(?:\/(.*))?$/s.exec(name) ?? [];
     if (user === undefined) return resolve(dirname(this.#path), name);
-    const home = this.#around.environment['HOME'];
-    if (user !== '' || home === undefined) {
+    const home = this.#around.environment['HOME'] ?? '';
+    if (!this.canResolve(name)) {
       throw new SyntaxProblem(
         `cannot expand "${name}": the home directory is unknown; use an absolute path`,
       );
@@ -345,9 +372,10 @@ export class Outside {
     scope: Scope = { first: NO_VARIABLES, last: this.valueOf },
   ): ReadonlyMap<string, string> {
     if (this.#stored === undefined || !this.isDotEnv(file.path)) {
+      this.variableFiles.add(this.pathOf(file.path));
       const isHarmless =
         !file.isRequired &&
-        this.isForeign(file.path) &&
+        this.#whyForeign(file.path) !== undefined &&
         this.#read(file.path, place, ABSENT) === undefined;
       if (!isHarmless) this.refuseDotEnv(file.path);
       return this.#parse(file, place, scope);

@@ -1,4 +1,4 @@
-/** Finds the files that must reach no image and no sent directory: the cluster's keys, and env files that are not the stack's (KEYF1, KEYF2). */
+/** Finds the files that must reach no image and no sent directory: the cluster's keys, and files that are not the stack's (KEYF1, KEYF2). */
 import { existsSync, globSync, readdirSync, readFileSync, realpathSync, statSync } from 'node:fs';
 import { basename, dirname, join, relative, resolve } from 'node:path';
 import { utf8Text } from '../../../shared/kit/text-encoding.ts';
@@ -103,7 +103,7 @@ function secretsOf(path: string): readonly string[] {
 }
 
 /** A missing file counts, because an earlier deploy may have sent it. */
-async function mayHaveSecrets(path: string): Promise<boolean> {
+export async function mayHaveSecrets(path: string): Promise<boolean> {
   if (!existsSync(path)) return true;
   // A Python environment may be called `.env`, and Compose's own settings are no secrets.
   const text = new TextDecoder().decode(contentIfFile(path));
@@ -111,12 +111,15 @@ async function mayHaveSecrets(path: string): Promise<boolean> {
   return !(await isTracked(path));
 }
 
-/** The `.env` that stored variables replace, and the env files of the project's other stacks. */
-async function envFilesOf(project: LocalProject): Promise<readonly KeyFile[]> {
+/** The `.env` that stored variables replace, and the files of the project's other stacks. */
+async function foreignFilesOf(project: LocalProject): Promise<readonly KeyFile[]> {
   const replaced = project.hasStoredVariables ? [realPathOf(join(project.directory, '.env'))] : [];
   const files: KeyFile[] = [];
   for (const path of new Set([...replaced, ...(project.foreignEnvFiles ?? []).map(realPathOf)]))
     if (await mayHaveSecrets(path)) files.push({ path, isDotEnv: replaced.includes(path) });
+  // Withholding a missing one would change the services' specs.
+  for (const path of project.foreignFiles?.keys() ?? [])
+    if (existsSync(path) && files.every((file) => file.path !== path)) files.push({ path, isDotEnv: false });
   return files;
 }
 
@@ -137,6 +140,6 @@ export async function keyFilesOf(
   const keys = new Set([...clusterFiles].flatMap(secretsOf).map(realPathOf));
   return [
     ...Array.from(keys, (path) => ({ path, isDotEnv: false })),
-    ...(await envFilesOf(project)).filter(({ path }) => !keys.has(path)),
+    ...(await foreignFilesOf(project)).filter(({ path }) => !keys.has(path)),
   ];
 }

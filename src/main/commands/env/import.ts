@@ -10,8 +10,9 @@ import { VariablesCommand, variablesFlags } from '../../cli/base-commands/variab
 import { CommandError, reading } from '../../cli/command-error.ts';
 import { yesFlag } from '../../cli/confirm.ts';
 import { argument } from '../../cli/flags/arguments.ts';
+import { withFileOwners } from '../../cli/key-files/file-owners.ts';
 import { machine } from '../../cli/machine.ts';
-import { whole } from '../../cli/project-sources.ts';
+import { stackSources, whole } from '../../cli/project-sources.ts';
 import { Summaries } from '../../cli/project-summaries.ts';
 
 /** Its references are looked up among the file's literal values. */
@@ -55,7 +56,9 @@ export class EnvImportCommand extends VariablesCommand {
     const selection = await this.selectVariables(flags);
     if (args.file !== '-') {
       const { list } = await Summaries.open(this.withChoice(flags), this.terminal);
-      list?.refuseOthersEnvFile(selection.stack, args.file);
+      const files = list?.filesWithEnvFile(selection.stack, args.file);
+      if (files !== undefined)
+        await withFileOwners(files, await stackSources(files.paths, this.terminal));
     }
     const meant = flags.stack ?? (projectNameIn(all) || selection.stack);
     if (meant !== selection.stack) {

@@ -472,29 +472,153 @@ test('[MNG239] a preview never reads .env', async (t) => {
   await assert.rejects(run('stack:diff', ['shop-pr-1']), /it is not this stack's env_file/);
 });
 
-test("[MNG260] a preview inherits no file that may have production's secrets", async (t) => {
-  const { run, write } = await enter(t);
-  const diff = (stack: string) => run('stack:diff', [stack, '--resolve-image=never']);
-  const project = composeFile({
-    stacks: '{ shop: {}, shop-pr-*: { files: [preview.yaml], env_file: staging.env } }',
-    db: 'image: db, env_file: [public.env, db.env], secrets: [key]',
-    more: 'secrets: { key: { file: key.txt } }',
-  });
-  await write('compose.yaml', project);
-  await write('preview.yaml', 'services: {}');
-  for (const name of ['public.env', 'db.env', 'key.txt']) await write(name, 'A=1');
+const ALL_THREE =
+  '{ shop-pr-*: { files: preview.yaml }, shop-staging: { files: staging.yaml }, shop: {} }';
+
+/** A project with three entries, whose stacks are compared without a build. */
+async function enterAll(t: TestContext) {
+  const project = await enter(t);
+  const { run, write } = project;
+  for (const name of ['staging.yaml', 'preview.yaml']) await write(name, 'services: {}');
+  for (const name of ['public.env', 'a.env', 'b.env']) await write(name, 'A=1');
   for (const words of [['init'], ['add', 'public.env']])
     execFileSync('git', words, { stdio: 'pipe' });
-  await diff('shop');
-  await assert.rejects(
-    diff('shop-pr-1'),
-    /cannot give (db.env, key.txt|key.txt, db.env) to the preview/,
+  const diff = (stack: string, ...words: string[]) =>
+    run('stack:diff', [stack, '--resolve-image=never', ...words]);
+  /** The stacks that are not refused this file. */
+  async function usersOf(file: string): Promise<string> {
+    const users: string[] = [];
+    for (const stack of ['shop', 'shop-staging', 'shop-pr-1']) {
+      await diff(stack).then(
+        () => users.push(stack),
+        (error: Error) => assert.match(error.message, new RegExp(`cannot .*${file}: .*x-skein`)),
+      );
+    }
+    return users.join(' ');
+  }
+  const compose = (db: string, more = '', stacks = ALL_THREE) =>
+    write('compose.yaml', composeFile({ stacks, db: `image: db, ${db}`, more }));
+  return { ...project, diff, usersOf, compose };
+}
+
+test('[MNG260] an untracked file belongs to the stacks that name it, and the printed line ends the refusal', async (t) => {
+  const { write, diff, usersOf, compose } = await enterAll(t);
+  for (const [db, more] of [
+    ['env_file: [public.env, a.env]', ''],
+    ['env_file: [{ path: a.env, required: false }]', ''],
+    ['label_file: a.env', ''],
+    ['secrets: [key]', 'secrets: { key: { file: a.env } }'],
+    ['configs: [key]', 'configs: { key: { file: ./a.env } }'],
+  ] as const) {
+    for (const name of ['staging.yaml', 'preview.yaml']) await write(name, 'services: {}');
+    await compose(db, more);
+    assert.equal(await usersOf('a.env'), 'shop', db);
+    const message = await diff('shop-staging').then(assert.fail, (error: Error) => error.message);
+    const [, line = assert.fail(message)] =
+      /to shop\. .* "(.*)" to staging.yaml/.exec(message) ?? [];
+    await write('staging.yaml', line.replace('FILE', 'b.env'));
+    assert.equal(await usersOf('a.env'), 'shop shop-staging', db);
+    await write('preview.yaml', line.replace('FILE', 'a.env'));
+    assert.equal(await usersOf('a.env'), 'shop-staging shop-pr-1', db);
+    await write('staging.yaml', line.replace('FILE', 'a.env'));
+    assert.equal(await usersOf('a.env'), 'shop-staging shop-pr-1', db);
+  }
+});
+
+test("[MNG260] adding to a list, extending a service or a -c file does not make a file the stack's own", async (t) => {
+  const { write, diff, usersOf, compose } = await enterAll(t);
+  await compose('env_file: a.env');
+  await write('preview.yaml', 'services: { db: { env_file: b.env } }');
+  await write(
+    'staging.yaml',
+    'services: { db: { env_file: !reset [] }, job: { extends: { file: compose.yaml, service: db } } }',
   );
-  const own = 'services: { db: { env_file: !override [public.env, db.env] } }';
-  await write('preview.yaml', own);
-  await assert.rejects(diff('shop-pr-1'), /cannot give key.txt to the preview/);
-  await write('preview.yaml', `${own}\nsecrets: { key: { file: key.txt } }`);
-  await diff('shop-pr-1');
+  assert.equal(await usersOf('a.env'), 'shop');
+  await write('more.yaml', 'services: { job: { env_file: !override a.env } }');
+  await assert.rejects(diff('shop-staging', '-c', 'compose.yaml', '-c', 'more.yaml'), /to shop\./);
+});
+
+test("[MNG260] no mount, link, include or build gives a stack another's file", async (t) => {
+  const { path, write, diff, usersOf, compose } = await enterAll(t);
+  using _ = inShell('PWD', process.cwd());
+  await symlink('a.env', 'link');
+  await write('staging.yaml', 'secrets: { key: { file: a.env } }');
+  for (const source of ['./a.env', './link', '${PWD}/a.env']) {
+    await compose(`volumes: ["${source}:/key:ro"]`);
+    for (const stack of ['shop', 'shop-pr-1'])
+      await assert.rejects(diff(stack), /belongs to shop-staging\./);
+  }
+  await compose('user: a');
+  const options = { cluster: () => assert.fail(), fetch: 'needed' } as const;
+  const flags = { profile: [], strict: false };
+  for (const [stack, foreign] of [
+    ['shop', ['a.env']],
+    ['shop-staging', ['.env']],
+    ['shop-pr-1', ['.env', 'a.env']],
+  ] as const) {
+    const { project } = await desiredStack(stack, flags, new FakeTerminal(), options);
+    const keys = await keyFilesOf(project, path);
+    assert.deepEqual(keys.map((key) => basename(key.path)).toSorted(), foreign);
+  }
+  await mkdir('mail');
+  await write('mail/compose.yaml', 'services: { mail: { image: "mail:${A}" } }');
+  await write('mail/.env', 'A=1');
+  await compose('user: a', 'include: [mail/compose.yaml]');
+  assert.equal(await usersOf('mail/.env'), 'shop');
+});
+
+test('[MNG260] a file that is tracked, empty, absent or named after its stack is no cause to refuse', async (t) => {
+  const { write, usersOf, compose } = await enterAll(t);
+  await compose('env_file: [public.env, /dev/null, { path: absent.env, required: false }]');
+  assert.equal(await usersOf('none'), 'shop shop-staging shop-pr-1');
+  for (const stack of ['shop', 'shop-staging', 'shop-pr-1']) await write(`${stack}.env`, 'A=1');
+  await compose('env_file: "${COMPOSE_PROJECT_NAME}.env"');
+  assert.equal(await usersOf('shop-pr-1.env'), 'shop shop-staging');
+});
+
+test("[MNG261] .env belongs to the entries that name it, or to the stack with the project's name, or to the first", async (t) => {
+  const { run, write, diff, usersOf, compose } = await enterAll(t);
+  await compose('user: a');
+  assert.equal(await usersOf('.env'), 'shop shop-staging shop-pr-1');
+  await assert.rejects(diff('shop-staging', '--env-file', '.env'), /belongs to shop\./);
+  await assert.rejects(run('env:import', ['--stack', 'shop-staging', '.env']), /belongs to shop\./);
+  await run('env:import', ['--stack', 'shop-staging', 'a.env']);
+  await run('env:import', ['--stack', 'shop', '.env']);
+  await write('part.yaml', 'services: { web: { image: "web:${TAG:-none}" } }');
+  await write('staging.yaml', 'include: [part.yaml]');
+  assert.equal(await usersOf('.env'), 'shop shop-pr-1');
+  await write('staging.yaml', 'services: {}');
+  for (const db of ['user: "${TAG:-none}"', 'environment: [TAG]']) {
+    await compose(db);
+    assert.equal(await usersOf('.env'), 'shop shop-pr-1');
+  }
+  await assert.rejects(diff('shop-staging'), /cannot take TAG from .env.* "env_file: FILE" to its/);
+  {
+    using _ = inShell('TAG', 'shell');
+    await diff('shop-staging');
+  }
+  const db = 'image: db, env_file: .env';
+  await write('compose.yaml', composeFile({ stacks: ALL_THREE, db }).replace('name: shop\n', ''));
+  assert.equal(await usersOf('.env'), 'shop-staging');
+  for (const [ofStaging, users] of [
+    ['{}', 'shop'],
+    ['{ env_file: .env }', 'shop-staging shop'],
+  ] as const) {
+    const stacks = `{ shop-pr-*: {}, shop-staging: ${ofStaging}, shop: { env_file: .env } }`;
+    await write('compose.yaml', composeFile({ stacks, db }).replace('name: shop\n', ''));
+    assert.equal((await usersOf('.env')).split(' ').toReversed().join(' '), users);
+  }
+});
+
+test("[MNG260] another stack's files may be missing, but not invalid", async (t) => {
+  const { write, diff, compose } = await enterAll(t);
+  await compose('user: a', '', STACKS);
+  await writeFile('staging.env', Buffer.from([0, 255, 254, 0]));
+  await diff('shop');
+  for (const name of ['staging.env', 'staging.yaml']) await rm(name);
+  await diff('shop');
+  await write('staging.yaml', 'secrets: [');
+  await assert.rejects(diff('shop'), /cannot tell which files belong to stack shop-staging/);
 });
 
 const offered = async (...words: string[]) =>
