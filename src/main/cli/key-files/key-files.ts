@@ -119,7 +119,8 @@ async function foreignFilesOf(project: LocalProject): Promise<readonly KeyFile[]
     if (await mayHaveSecrets(path)) files.push({ path, isDotEnv: replaced.includes(path) });
   // Withholding a missing one would change the services' specs.
   for (const path of project.foreignFiles?.keys() ?? [])
-    if (existsSync(path) && files.every((file) => file.path !== path)) files.push({ path, isDotEnv: false });
+    if (existsSync(path) && files.every((file) => file.path !== path))
+      files.push({ path, isDotEnv: false });
   return files;
 }
 
