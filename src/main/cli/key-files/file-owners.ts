@@ -45,6 +45,8 @@ function filesIn(sources: Sources, around: FileContext): readonly NamedFile[] {
 
 function usesOf(entry: ListedEntry, sources: Sources): readonly Use[] {
   const { key, composeFiles: own, envFiles, dotEnv, around } = entry;
+  // A stack cannot take a file from the others that it may not read itself (MNG233).
+  const refused = around.listed?.foreignEnvFiles.map(realPathOf) ?? [];
   const place = own.at(-1) ?? 'a Compose file in the "files" of its entry';
   return [
     ...envFiles.map((path) => ({ path, isOwn: true, line: ENTRY_LINE })),
@@ -54,7 +56,9 @@ function usesOf(entry: ListedEntry, sources: Sources): readonly Use[] {
       isOwn: by !== undefined && own.includes(by.source),
       line: by === undefined ? INCLUDE_LINE : `"${by.line}" to ${place}`,
     })),
-  ].map((use) => ({ ...use, key, path: realPathOf(resolve(use.path)) }));
+  ]
+    .map((use) => ({ ...use, key, path: realPathOf(resolve(use.path)) }))
+    .filter(({ path }) => !refused.includes(path));
 }
 
 /**

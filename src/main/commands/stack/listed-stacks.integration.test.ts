@@ -600,6 +600,8 @@ test("[MNG261] .env belongs to the entries that name it, or to the stack with th
   const db = 'image: db, env_file: .env';
   await write('compose.yaml', composeFile({ stacks: ALL_THREE, db }).replace('name: shop\n', ''));
   assert.equal(await usersOf('.env'), 'shop-staging');
+  await write('preview.yaml', 'services: { db: { env_file: !override .env } }');
+  assert.equal(await usersOf('.env'), 'shop-staging');
   for (const [ofStaging, users] of [
     ['{}', 'shop'],
     ['{ env_file: .env }', 'shop-staging shop'],
