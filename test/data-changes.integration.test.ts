@@ -61,6 +61,8 @@ type Cell = {
   readonly old: Mount;
   readonly other: Mount;
   readonly id: string;
+  /** By default, each client accepts dangerous changes. */
+  readonly refusesDangers?: true;
 };
 
 type Change = {
@@ -130,7 +132,7 @@ const create = (name: string): Omit<Change, 'outcomes'> => ({
 });
 
 const verb = (name: 'stop' | 'restart' | 'rollback'): Omit<Change, 'outcomes'> => ({
-  command: () => [`service:${name}`, '-d', ...(name === 'rollback' ? ['--yes'] : []), service],
+  command: () => [`service:${name}`, '-d', service],
   action: { verb: name, service },
   call: {
     stop: library.stopService,
@@ -307,13 +309,17 @@ function typed(
 
 const throughLibrary: Driver = ({ call, file, prunes: prune = false }, cell, warn) => {
   const { cluster } = cell.api;
+  const acceptsDangers = cell.refusesDangers !== true;
   if (call)
-    return call(cluster, cell.id, { onWarnings: (all) => all.map(warningText).forEach(warn) });
+    return call(cluster, cell.id, {
+      acceptsDangers,
+      onWarnings: (all) => all.map(warningText).forEach(warn),
+    });
   return (
     file &&
     library.planDeploy(cluster, stackOfFile(file(cell)), { prune }).then((plan) => {
       plan.warnings?.forEach(warn);
-      return library.apply(cluster, plan);
+      return library.apply(cluster, plan, { acceptsDangers });
     })
   );
 };
@@ -338,13 +344,18 @@ async function throughDocker({ file, query = '' }: Change, cell: Cell): Promise<
   return json.Warnings ?? [];
 }
 
+const yesOf = ({ refusesDangers }: Cell): string[] => (refusesDangers ? [] : ['--yes']);
+
+const withYes = ([name, ...words]: Command, cell: Cell): Command =>
+  name.startsWith('service:') ? [name, ...yesOf(cell), ...words] : [name, ...words];
+
 /** Each returns undefined if the change does not say how this client makes it. */
 const DRIVERS: Readonly<Record<Client, Driver>> = {
-  command: ({ command }, cell, warn) => command && typed(command(cell), warn),
+  command: ({ command }, cell, warn) => command && typed(withYes(command(cell), cell), warn),
   deploy: ({ file, prunes }, cell, warn) =>
     file &&
     typed(
-      ['stack:deploy', ...DEPLOY_FLAGS, '--yes', ...(prunes ? ['--prune'] : []), 's'],
+      ['stack:deploy', ...DEPLOY_FLAGS, ...yesOf(cell), ...(prunes ? ['--prune'] : []), 's'],
       warn,
       file(cell),
     ),
@@ -431,6 +442,35 @@ describe('each mount through each client', () => {
       'scaling down on split data',
       'a removal',
     ]);
+  });
+
+  test('[CHG21] without consent, every client refuses the same changes and writes nothing', async () => {
+    await using api = await serveDockerApi(socket.path);
+    for (const [title, mount, isDangerous] of [
+      ['a new variable', 'named', false],
+      ['a new variable', 'anonymous', true],
+      ['start-first', 'named', true],
+      ['another source', 'named', true],
+      ['a removed mount', 'named', false],
+      ['a rollback over an upgrade', 'named', true],
+      ['a restart with start-first', 'anonymous', true],
+      ['a stop', 'named', false],
+      ['a stop', 'anonymous', true],
+      ['scaling up on shared data', 'named', true],
+    ] as const) {
+      const change = CHANGES[title] ?? assert.fail(title);
+      for (const client of ['command', 'deploy', 'library', 'older leader'] as const) {
+        if (change.absent?.[client] !== undefined) continue;
+        const cell = await prepare(api, change, MOUNTS[mount] ?? assert.fail(mount));
+        const before = versions();
+        const running = DRIVERS[client](change, { ...cell, refusesDangers: true }, () => undefined);
+        const label = `${title}, ${mount}, ${client}`;
+        if (isDangerous)
+          await assert.rejects(running ?? assert.fail(), /--yes|acceptsDangers/, label);
+        else await running;
+        assert.equal(versions() === before, isDangerous, label);
+      }
+    }
   });
 
   for (const [title, change] of Object.entries(CHANGES)) {

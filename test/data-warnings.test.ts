@@ -9,6 +9,9 @@ import { TokenGate } from '../src/main/runtime/tokens/gate.ts';
 import { newBearer, secretFor } from '../src/main/runtime/tokens/stored.ts';
 import { updateMountsRecord } from '../src/main/workloads/volumes/node-data/stored.ts';
 import { knownRisks, rolloutNotes } from '../src/shared/client/data-notes.ts';
+import { deployStack } from '../src/shared/client/deploy/testing/deploy.ts';
+import { SOURCE_LABEL } from '../src/shared/model/images/built.ts';
+import { withServiceLabel } from '../src/shared/model/services/job-runs.ts';
 import { createService, updateService } from '../src/shared/client/service-writes.ts';
 import { Code } from '../src/shared/rpc/errors.ts';
 import { specAfterScale } from '../src/shared/rpc/operator-changes.ts';
@@ -26,6 +29,7 @@ const create = async (name: string, ...mounts: string[]): Promise<string> =>
   (
     await run('service:create', [
       '-d',
+      '--yes',
       '--name',
       name,
       ...mounts.flatMap((each) => ['--mount', each]),
@@ -109,7 +113,7 @@ describe('the check of a change', () => {
     test(`[CHG3] the commands that join the replicas of ${source} work once they run apart`, async () => {
       await create('web', mountOf(source, '/data'));
       await runOn('web', ['node1']);
-      const { stderr } = await run('service:scale', ['-d', 'web=2']);
+      const { stderr } = await run('service:scale', ['-d', '--yes', 'web=2']);
       await runOn('web', ['node1', 'node2']);
       const last = await follow(stderr, async () => {
         const { mode } = specOf('web');
@@ -146,10 +150,10 @@ describe('the check of a change', () => {
   test('[CHG3] joining replicas also scales down the other writers of the volume', async () => {
     for (const name of ['web', 'worker']) await create(name, mountOf('data', '/data'));
     await runOn('web', ['node1']);
-    await run('service:scale', ['-d', 'worker=3']);
+    await run('service:scale', ['-d', '--yes', 'worker=3']);
     assert.match(
-      (await run('service:scale', ['-d', 'web=2'])).stderr,
-      /scale web=1 worker=1".*scale web=2 worker=3"/,
+      (await run('service:scale', ['-d', '--yes', 'web=2'])).stderr,
+      /scale web=1 worker=1".*scale web=2 worker=3 --yes"/,
     );
   });
 
@@ -216,6 +220,7 @@ describe('the check of a change', () => {
     await using old = await openControlSocket({ hasVolumes: false });
     const flags = [
       '-d',
+      '--yes',
       '--name',
       'db',
       '--update-order',
@@ -265,6 +270,64 @@ describe('the check of a change', () => {
     assert.deepEqual(specOf('web').mode?.value, { replicas: 3n });
   });
 
+  test('[CHG21] no service command opens a protected path without consent', async () => {
+    const admin = '--route=shop.test/admin:80,allow=203.0.113.0/24';
+    await run('service:create', ['-d', '--name=web', '--route=shop.test:80', 'web']);
+    await run('service:create', ['-d', '--name=admin', admin, 'admin']);
+    const before = specOf('admin');
+    for (const [name, ...words] of [
+      ['service:update', '-d', '--route-rm=shop.test/admin', 'admin'],
+      ['service:create', '-d', '--name=open', '--route=shop.test/admin/open:80', 'open'],
+      ['service:rm', 'admin'],
+    ] as const)
+      await assert.rejects(run(name, words), /dangerous change.* --yes/, name);
+    assert.deepEqual(specOf('admin'), before);
+    await run('service:rm', ['--yes', 'admin']);
+  });
+
+  test('[CHG9] [CHG21] scale checks all services first, and starts a stopped one without consent', async () => {
+    await create('web');
+    await create('db', mountOf('data', '/data'), 'dst=/cache');
+    await runOn('db', ['node1']);
+    await assert.rejects(
+      run('service:scale', ['-d', 'web=2', 'db=2']),
+      /scale service db: it is a dangerous/,
+    );
+    assert.deepEqual(specOf('web').mode?.value, { replicas: 1n });
+    await run('service:scale', ['-d', '--yes', 'db=0']);
+    await run('service:scale', ['-d', 'db=2']);
+    assert.match((await run('service:rm', ['db'])).stderr, /deletes that data/);
+  });
+
+  test('[CHG56] a built worker may get replicas on the volume of a routed service, unless a database writes to it', async () => {
+    const web = db(['v:/v'], { image: 'web', 'x-skein': { routes: ['a.test:80'] } });
+    using cluster = connect(socket.path);
+    for (const [others, isBuilt, isDangerous] of [
+      [{ web }, true, false],
+      [{ web }, false, true],
+      [{}, true, true],
+      [{ web, db: db(['v:/v']) }, true, true],
+    ] as const) {
+      await emptyCluster();
+      const stackWith = (replicas: number) => {
+        const worker = db(['v:/v'], { image: 'worker', deploy: { replicas } });
+        const stack = stackOfFile({ services: { ...others, worker }, volumes: { v: {} } });
+        const services = stack.services.map((spec) =>
+          spec.annotations.name === 's_worker' && isBuilt
+            ? withServiceLabel(spec, SOURCE_LABEL, 'build')
+            : spec,
+        );
+        return { ...stack, services };
+      };
+      await deployStack(cluster, stackWith(1));
+      const { dangers = [] } = await planDeploy(cluster, stackWith(2));
+      assert.deepEqual(
+        dangers.map(({ code }) => code),
+        isDangerous ? ['second-writer'] : [],
+      );
+    }
+  });
+
   test('[CHG14] a job that would run away from its volume gets a warning, once', async () => {
     await create('db', mountOf('data', '/data'));
     await runOn('db', ['node1']);
@@ -273,6 +336,7 @@ describe('the check of a change', () => {
       const name = `--name=job${(count += 1)}`;
       const argv = [
         '-d',
+        '--yes',
         name,
         '--mode=replicated-job',
         `--mount=${mountOf('data', '/d')}${mount}`,

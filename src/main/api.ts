@@ -49,14 +49,19 @@ export { listCompanions } from '../shared/client/nodes/companions.ts';
 export { checkChange, type Warning } from '../shared/client/consequences/check.ts';
 export type { CheckOptions } from '../shared/client/service-writes.ts';
 export type { Consequence, PlannedChange } from '../shared/wire/gen/consequences.ts';
-export { type Applied, apply, removeKeptNetworks } from '../shared/client/deploy/apply/apply.ts';
+export { type Applied, removeKeptNetworks } from '../shared/client/deploy/apply/apply.ts';
 export { plan, planDeploy, type PlanOptions } from '../shared/client/deploy/plan/plan.ts';
 export {
   type LockOptions,
   type StackLock,
   withStackLock,
 } from '../shared/client/deploy/apply/lock.ts';
-export { applyRelease, type DeployOptions, deployStack } from '../shared/client/deploy/library.ts';
+export {
+  apply,
+  applyRelease,
+  type DeployOptions,
+  deployStack,
+} from '../shared/client/deploy/library.ts';
 export { type Released, type ReleaseOptions } from '../shared/client/deploy/apply/record.ts';
 export type { StoredPhase } from '../shared/client/deploy/apply/apply-phases.ts';
 export { listReleases } from '../shared/client/deploy/releases.ts';

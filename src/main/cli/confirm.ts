@@ -1,5 +1,6 @@
 /** Confirmation before a command that gives up or deletes data, or makes a dangerous change. */
 import { Flags } from '@oclif/core';
+import { textsNeedingConsent } from '../../shared/client/consequences/consent.ts';
 import type { Plan } from '../../shared/client/deploy/steps.ts';
 import { dangerTexts } from '../../shared/client/deploy/warnings/warnings.ts';
 import { CommandError, ExitCode } from './command-error.ts';
@@ -67,20 +68,14 @@ export function reportDangers(plan: Plan, flags: DangerFlags, terminal: Terminal
   );
 }
 
-/** Whether a script runs the command, with the default rule for dangers. */
-export const isPlainScript = (flags: DangerFlags): boolean =>
-  !canAsk() && flags['refuse-dangerous'] !== true;
-
-export const needsYes = (flags: DangerFlags): boolean => flags.yes !== true && isPlainScript(flags);
-
-/** A script is refused where a person would be asked (CHG21). Compose starts stopped services too, so that only warns. */
-export const refusedTexts = ({ dangers = [] }: Plan): string[] =>
-  dangers.flatMap(({ code, text }) => (code === 'started' ? [] : text));
+/** Whether a script runs the command, and no flag decides about its dangers. */
+export const needsYes = (flags: DangerFlags): boolean =>
+  !canAsk() && flags.yes !== true && flags['refuse-dangerous'] !== true;
 
 /** @throws CommandError with the dangers that need --yes */
 export function refuseScript(plan: Plan, flags: DangerFlags): void {
   const { dangers = [] } = plan;
-  const refused = refusedTexts(plan);
+  const refused = textsNeedingConsent(dangers);
   if (refused.length === 0 || !needsYes(flags)) return;
   const stopped = dangers.flatMap(({ code, service }) => (code === 'started' ? service : []));
   const outcome = stopped.length === 0 ? '' : `. Still stopped: ${namesText(stopped)}`;

@@ -12,8 +12,10 @@ import {
   type RelativeBinds,
 } from '../../shared/stack/outside.ts';
 import { noteLines, problemLines } from '../../shared/stack/problems.ts';
+import type { SharedSource } from '../../shared/stack/variable-uses.ts';
 import { printFileNotes } from './deploy/brief-plan.ts';
 import { withFileOwners } from './key-files/file-owners.ts';
+import { sharedSources } from './deploy/shared-sources.ts';
 import { CommandError } from './command-error.ts';
 import type { Terminal } from './terminal/terminal.ts';
 import { type ProjectFiles, type ProjectFlags, projectFlags } from './project.ts';
@@ -71,6 +73,7 @@ type ProjectStack = DesiredCluster &
     readonly paths: readonly string[];
     /** How `x-skein.stacks` lists the stack. */
     readonly listedBy: 'name' | 'pattern' | undefined;
+    readonly sharedSources: readonly SharedSource[];
     /** The stored variables, if the files use them. */
     readonly fetched?: Fetched;
   };
@@ -126,6 +129,7 @@ export async function desiredStack(
     project,
     paths,
     listedBy,
+    sharedSources: await sharedSources(outside, fetched),
     ...(fetched && { fetched }),
   };
 }

@@ -49,7 +49,7 @@ const addNodeLabel: Write = (tx) => {
 };
 
 const VOLUME = 'source=data,target=/data';
-const START_FIRST = ['--update-order', 'start-first'];
+const START_FIRST = ['--yes', '--update-order', 'start-first'];
 const ONE_WARNING = /^Warning: .*write to volume data at the same time.*\n$/;
 
 const createWeb = (...flags: readonly string[]) =>

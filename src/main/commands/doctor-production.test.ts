@@ -259,7 +259,7 @@ test("a stack's service whose replicas do not share their data is named, with th
     'skein service update --label-add com.skein.data=shared files',
     'skein service scale web=1',
     'skein service update --label-add com.skein.data=shared web',
-    'skein service scale web=2',
+    'skein service scale web=2 --yes',
   ]);
   for (const command of await commands()) await cluster.type(command);
   assert.deepEqual(await commands(), []);

@@ -203,10 +203,10 @@ describe('data outside named volumes', () => {
       /s_db keeps \/pg\/data in an anonymous volume, not in volume s_data\. This change discards .* add "db-data:\/pg\/data" to/,
     );
     assert.match(
-      (await run('service:update', ['-d', '--env-add', 'A=1', 's_db'])).stderr,
+      (await run('service:update', ['-d', '--yes', '--env-add', 'A=1', 's_db'])).stderr,
       /discards/,
     );
-    assert.match((await run('service:stop', ['-d', 's_db'])).stderr, /discards/);
+    assert.match((await run('service:stop', ['-d', '--yes', 's_db'])).stderr, /discards/);
     const fixed = 'image: postgres, volumes: ["data:/pg", "db-data:/pg/data"]';
     await deploy(fixed, '{ data: , db-data: }', '--yes');
     assert.doesNotMatch(await deploy(fixed, '{ data: , db-data: }'), /anonymous/);

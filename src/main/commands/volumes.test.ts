@@ -245,7 +245,7 @@ describe('volume commands', () => {
     );
     assert.doesNotMatch(await deployNfs('{ name: nfs_new }', '--yes'), /driver options/);
     const mount = 'type=volume,src=nfs_new,dst=/data,volume-opt=type=nfs';
-    const { stderr } = await run('service:update', ['-d', '--mount-add', mount, 'nfs_db']);
+    const { stderr } = await run('service:update', ['-d', '--yes', '--mount-add', mount, 'nfs_db']);
     assert.match(stderr, /driver options of volume nfs_new/);
   });
 
@@ -266,7 +266,7 @@ describe('volume commands', () => {
     );
     assert.match(deployed.stderr, /write to volume warn_data at the same time/);
     assert.match(
-      (await run('service:scale', ['-d', 'warn_db=2'])).stderr,
+      (await run('service:scale', ['-d', '--yes', 'warn_db=2'])).stderr,
       /only one replica of service warn_db/,
     );
     await run('volume:update', ['--mode', 'follow', 'warn_data']);

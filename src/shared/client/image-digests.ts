@@ -158,7 +158,10 @@ class Resolver {
       }
     }
     if (!this.#isWanted(candidate)) {
-      return this.#options.which === 'changed' && pin !== undefined ? likePin(spec, pin) : spec;
+      // Nodes have a pinned image only under its digest, so they would pull the bare tag again.
+      const isMissing = pullPolicyOf(spec.annotations.labels) === 'missing';
+      const keeps = which === undefined ? isMissing && !candidate.isNamed : which === 'changed';
+      return keeps && pin !== undefined ? likePin(spec, pin) : spec;
     }
     this.#engine ??= this.#findEngine();
     const engine = await this.#engine;

@@ -8,21 +8,33 @@ import { deepEqual } from '../kit/deep-equal.ts';
 import { Code, hasCode, unless } from '../rpc/errors.ts';
 import { specAfterRestart, specAfterScale, specAfterStart } from '../rpc/operator-changes.ts';
 import { found } from '../rpc/refusals.ts';
+import type { PlannedAction } from '../wire/gen/consequences.ts';
 import type { NodeActionResponse, ServiceActionResponse } from '../wire/gen/operator.ts';
 import { NodeSpecAvailability, type ServiceSpec } from '../wire/gen/specs.ts';
+import type { Init } from '../wire/runtime.ts';
 import type { Cluster } from './cluster.ts';
+import { checkChange } from './consequences/check.ts';
 import { ClientError } from './errors.ts';
 import { requireFeature } from './features.ts';
-import { type CheckOptions, checkRollback, unchecked, warnOf } from './service-writes.ts';
+import { type CheckOptions, checkRollback, reviewBy, unchecked, warnOf } from './service-writes.ts';
 
 const UINT32_MAX = 2 ** 32 - 1;
+
+async function checkAction(
+  cluster: Cluster,
+  action: Init<PlannedAction>,
+  options: CheckOptions,
+): Promise<void> {
+  if (options.acceptsDangers === true && options.onWarnings === undefined) return;
+  await reviewBy(options)(await checkChange(cluster, { actions: [action] }));
+}
 
 /** More than 0 replicas also start a stopped service. For a job, sets its number of completions. */
 export async function scaleService(
   cluster: Cluster,
   serviceId: string,
   replicas: number,
-  { onWarnings }: CheckOptions = {},
+  options: CheckOptions = {},
 ): Promise<ServiceActionResponse> {
   if (!Number.isInteger(replicas) || replicas < 0 || replicas > UINT32_MAX) {
     throw new ClientError(
@@ -30,7 +42,7 @@ export async function scaleService(
       `cannot scale the service: ${replicas} is not a replica count`,
     );
   }
-  await warnOf(cluster, { actions: [{ service: serviceId, verb: 'scale', replicas }] }, onWarnings);
+  await checkAction(cluster, { service: serviceId, verb: 'scale', replicas }, options);
   return await orElse(cluster.operator.ScaleService({ serviceId, replicas }), () =>
     updateService(cluster, serviceId, (spec) => specAfterScale(spec, replicas)),
   );
@@ -41,9 +53,9 @@ const checked =
   async (
     cluster: Cluster,
     serviceId: string,
-    { onWarnings }: CheckOptions = {},
+    options: CheckOptions = {},
   ): Promise<ServiceActionResponse> => {
-    await warnOf(cluster, { actions: [{ service: serviceId, verb }] }, onWarnings);
+    await checkAction(cluster, { service: serviceId, verb }, options);
     return await act(cluster, serviceId);
   };
 
@@ -74,9 +86,9 @@ export const startService = checked('start', (cluster, serviceId) =>
 export async function rollbackService(
   cluster: Cluster,
   serviceId: string,
-  { onWarnings }: CheckOptions = {},
+  options: CheckOptions = {},
 ): Promise<ServiceActionResponse> {
-  await checkRollback(cluster, serviceId, onWarnings);
+  await checkRollback(cluster, serviceId, reviewBy(options));
   return await orElse(cluster.operator.RollbackService({ serviceId }), () =>
     updateService(cluster, serviceId, (spec) => spec, true),
   );
@@ -86,7 +98,7 @@ export async function rollbackService(
 export async function drainNode(
   cluster: Cluster,
   nodeId: string,
-  { onWarnings }: CheckOptions = {},
+  { onWarnings }: Pick<CheckOptions, 'onWarnings'> = {},
 ): Promise<NodeActionResponse> {
   await warnOf(cluster, { drain: { nodeId } }, onWarnings);
   return await orElse(cluster.operator.DrainNode({ nodeId }), () =>

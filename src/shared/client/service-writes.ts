@@ -1,4 +1,4 @@
-/** Where clients write services. Each write first reports its consequences (CHG1). */
+/** Where clients write services. Each write first reports its consequences (CHG1), and needs consent to a danger (CHG21). */
 import { declaredSpecData } from '../model/data/data.ts';
 import { deepEqual } from '../kit/deep-equal.ts';
 import { routesIn } from '../model/routes/route-matching.ts';
@@ -6,19 +6,34 @@ import { isStopped } from '../model/stopped.ts';
 import { retryingConflicts } from '../rpc/errors.ts';
 import { failedPrecondition, found } from '../rpc/refusals.ts';
 import { undoHeaders } from '../rpc/undo-header.ts';
-import type { PlannedChange } from '../wire/gen/consequences.ts';
+import type { Consequence, PlannedChange } from '../wire/gen/consequences.ts';
 import { UpdateServiceRequestRollback } from '../wire/gen/control.ts';
 import type { Service } from '../wire/gen/objects.ts';
 import type { ServiceSpec } from '../wire/gen/specs.ts';
 import type { Init } from '../wire/runtime.ts';
 import type { Cluster } from './cluster.ts';
 import { checkChange, textsOf, type Warning, warningsAmong } from './consequences/check.ts';
+import { type ConsentOptions, requireConsent } from './consequences/consent.ts';
 import { taskCount } from './consequences/facts.ts';
 
 /** Called before the write. If it throws, nothing is written. */
 export type Warn = (warnings: readonly Warning[]) => void;
 
-export type CheckOptions = { readonly onWarnings?: Warn };
+export type CheckOptions = ConsentOptions & { readonly onWarnings?: Warn };
+
+/** Reports the consequences of a write, and gets consent to its dangers. If it throws, nothing is written. */
+export type Review = (found: readonly Consequence[]) => void | Promise<void>;
+
+/** For a program, which cannot be asked. */
+export const reviewBy =
+  (options: CheckOptions): Review =>
+  (found) => {
+    options.onWarnings?.(warningsAmong(found));
+    requireConsent(
+      found.filter(({ dangerous }) => dangerous),
+      options,
+    );
+  };
 
 export type ServiceUpdate = {
   readonly spec: ServiceSpec;
@@ -44,14 +59,14 @@ export async function warnOf(
 export async function checkRollback(
   cluster: Cluster,
   service: string,
-  warn: Warn | undefined,
+  review: Review,
   isLenient = false,
 ): Promise<void> {
   const results = await checkChange(cluster, { actions: [{ service, verb: 'rollback' }] });
   const job = results.find(({ code }) => code === 'job-rollback');
   if (job !== undefined && !isLenient)
     throw failedPrecondition(`cannot roll back ${job.service}: ${job.text}`);
-  warn?.([...(job === undefined ? [] : [job.text]), ...warningsAmong(results)]);
+  await review(results.map((each) => (each === job ? { ...job, severity: 'warning' } : each)));
 }
 
 /** For a change that was checked as part of a plan or an action, or that concerns only routes. */
@@ -76,11 +91,11 @@ export const unchecked = {
 };
 
 /** @throws RpcError if a deploy would refuse the spec because of its data */
-async function checkSpec(cluster: Cluster, spec: ServiceSpec, warn: Warn): Promise<void> {
+async function checkSpec(cluster: Cluster, spec: ServiceSpec, review: Review): Promise<void> {
   const results = await checkChange(cluster, { specs: [spec] });
   const refusals = textsOf(results, 'refusal');
   if (refusals.length > 0) throw failedPrecondition(refusals.join('\n'));
-  warn(warningsAmong(results));
+  await review(results);
 }
 
 const mountsData = (spec: ServiceSpec): boolean => declaredSpecData(spec).length > 0;
@@ -95,21 +110,21 @@ const keepsContainers = (from: ServiceSpec, to: ServiceSpec): boolean =>
 export async function createService(
   cluster: Cluster,
   spec: ServiceSpec,
-  warn: Warn,
+  review: Review,
 ): Promise<Service> {
-  if (mountsData(spec) || changesRoutes(undefined, spec)) await checkSpec(cluster, spec, warn);
+  if (mountsData(spec) || changesRoutes(undefined, spec)) await checkSpec(cluster, spec, review);
   return await unchecked.create(cluster, spec);
 }
 
-export async function updateService(
+export async function checkUpdate(
   cluster: Cluster,
   stored: Service,
   update: ServiceUpdate,
-  warn: Warn,
-): Promise<Service> {
+  review: Review,
+): Promise<void> {
   const { spec, rollback = false } = update;
   if (rollback) {
-    await checkRollback(cluster, stored.id, warn, update.isLenient);
+    await checkRollback(cluster, stored.id, review, update.isLenient);
     // Docker's clients get SwarmKit's own error from the manager.
     if (stored.previousSpec === undefined && update.isLenient !== true)
       throw failedPrecondition(
@@ -121,7 +136,16 @@ export async function updateService(
     changesRoutes(stored.spec, spec) ||
     isStopped(stored.spec)
   )
-    await checkSpec(cluster, spec, warn);
+    await checkSpec(cluster, spec, review);
+}
+
+export async function updateService(
+  cluster: Cluster,
+  stored: Service,
+  update: ServiceUpdate,
+  review: Review,
+): Promise<Service> {
+  await checkUpdate(cluster, stored, update, review);
   return await unchecked.update(cluster, stored, update);
 }
 

@@ -90,6 +90,8 @@ export class Outside {
   readonly pwdBinds = new Map<string, string>();
   /** The absolute paths of the files of variables that services and includes have asked for. */
   readonly variableFiles = new Set<string>();
+  /** The names that each file of variables sets, by its absolute path. */
+  readonly namesByFile = new Map<string, readonly string[]>();
   #usedPwd: string | undefined;
   /** Set if they replace `.env`. */
   #stored: StoredVariables | undefined;
@@ -405,7 +407,6 @@ export class Outside {
     const text = textOf(bytes, file);
     this.budget.spend(place, { values: lineCount(text) });
     const inherited = this.#notes === undefined ? NO_VARIABLES : first;
-    if (isRaw) return rawVariablesOf(text, this.variablesAt(place, inherited).valueOf);
     const variablesAt = (at: SourcePosition, own: Lookup): Variables =>
       this.variablesAt(at, (key) => first(key) ?? own(key) ?? last(key));
     const onValue = (key: string, value: string, at: SourcePosition): void => {
@@ -413,7 +414,11 @@ export class Outside {
       this.unset.define(key, value, at);
       this.uses.define(key, value, at);
     };
-    return variablesOf(text, variablesAt, { file, problems: this.#problems, onValue });
+    const values = isRaw
+      ? rawVariablesOf(text, this.variablesAt(place, inherited).valueOf)
+      : variablesOf(text, variablesAt, { file, problems: this.#problems, onValue });
+    this.namesByFile.set(this.pathOf(name), [...values.keys()]);
+    return values;
   }
 
   /** The errors in `.env`, or in the files that replace it. */

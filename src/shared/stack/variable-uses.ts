@@ -23,6 +23,16 @@ export type ServiceVariables = {
   readonly settings: readonly VariableSetting[];
   /** The names under `environment`, if the service also has an `env_file`. */
   readonly ownKeys?: readonly string[];
+  /** Set if the stored variables replace its only `env_file`. */
+  readonly hasOnlyStored?: true;
+};
+
+/** A tracked env file, or the stored variables. */
+export type SharedSource = {
+  /** The file's path from the project's directory, or `cluster`. */
+  readonly source: string;
+  /** Its variables that no untracked file and no shell sets too. */
+  readonly names: readonly string[];
 };
 
 /** Each line of an env file can build on all earlier ones. */

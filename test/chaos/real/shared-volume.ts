@@ -42,7 +42,7 @@ export const SCALE_SHARED: Operation = {
     await step.command(host, 'stack', 'deploy', '--resolve-image=never', '-c', file, stack);
     await step.claim('both services see the same data', sameData);
     step.beginFault();
-    await step.command(host, 'service', 'scale', `${stack}_web=3`);
+    await step.command(host, 'service', 'scale', '--yes', `${stack}_web=3`);
     await step.claim('three replicas run on the same data', async () => {
       assert.equal((await cluster.containers(`${stack}_web`)).length, 3);
       await sameData();

@@ -18,7 +18,7 @@ export abstract class RemovalCommand extends ClientCommand {
     const { argv, flags } = await this.parse({ flags: own, baseFlags, args, strict: false });
     await withCluster(String(flags['socket']), (cluster) =>
       eachReference(this.kind, argv, async (reference) => {
-        await this.remove(cluster, reference, flags['force'] === true);
+        await this.remove(cluster, reference, (flags['force'] ?? flags['yes']) === true);
         this.print(reference);
       }),
     );

@@ -5,19 +5,22 @@
  * stay down, so the script is refused here instead, before it gets the commands (CHG55).
  */
 import type { Cluster } from '../../../shared/client/cluster.ts';
+import { textsNeedingConsent } from '../../../shared/client/consequences/consent.ts';
 import { requireAccepted } from '../../../shared/client/deploy/apply/apply.ts';
 import { requireApproved } from '../../../shared/client/deploy/apply/approval.ts';
 import { planRollback } from '../../../shared/client/deploy/rollback/rollback.ts';
 import { forDryRun, wayBackWarnings } from '../../../shared/client/deploy/rollback/way-back.ts';
 import type { WayBack } from '../../../shared/wire/gen/releases.ts';
 import { CommandError } from '../command-error.ts';
-import { type DangerFlags, needsYes, refusedTexts, reportDangers } from '../confirm.ts';
+import { type DangerFlags, needsYes, reportDangers } from '../confirm.ts';
 import { planOf, warningsOf } from '../present/plan.ts';
 import type { Terminal } from '../terminal/terminal.ts';
 import { printRollback } from './stack-release.ts';
 
 const refusedAfter = async (cluster: Cluster, stack: string, way: WayBack): Promise<string[]> =>
-  refusedTexts((await planRollback(cluster, stack, way.release, { wayBack: way })).plan);
+  textsNeedingConsent(
+    (await planRollback(cluster, stack, way.release, { wayBack: way })).plan.dangers,
+  );
 
 export async function dryRunRollback(
   cluster: Cluster,

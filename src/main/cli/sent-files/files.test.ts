@@ -129,9 +129,8 @@ async function open(t: TestContext) {
 test('[REM4] [REM7] Gitea with Postgres deploys unchanged, with a volume for each directory', async (t) => {
   const { deploy, mounts, pathOf } = await open(t);
   fs.mkdirSync(pathOf('gitea'), { recursive: true });
-  assert.deepEqual((await deploy(application('gitea.yaml'))).split('\n').slice(0, 8), [
+  assert.deepEqual((await deploy(application('gitea.yaml'))).split('\n').slice(0, 7), [
     `Note: unlike Compose: ${DIFFERENCES['new-container'].text}`,
-    `Note: unlike Compose: ${DIFFERENCES['source-address'].text}`,
     'create mount ./gitea',
     '    use volume shop_dir-gitea: the directory is empty on this machine',
     '    writable at /data in shop_server',
@@ -154,7 +153,6 @@ test('[REM4] [REM6] WordPress with MariaDB deploys unchanged, and a changed file
   write('initdb/1.sql', 'select 1');
   assert.deepEqual((await deploy(application('wordpress.yaml'))).split('\n'), [
     `Note: unlike Compose: ${DIFFERENCES['new-container'].text}`,
-    `Note: unlike Compose: ${DIFFERENCES['source-address'].text}`,
     `Note: unlike Compose (shop_wordpress, shop_db): ${DIFFERENCES['files-copied'].text}`,
     'create mount ./uploads.ini',
     '    send 1 file (6B)',

@@ -11,14 +11,17 @@ import { withCluster } from '../connection.ts';
 import { progressOn } from '../rollout/progress.ts';
 import { timeoutMsOf, waitForServices, type WaitOptions } from '../rollout/wait.ts';
 import { waitFlags } from './flags.ts';
-import { warnOn } from '../present/plan.ts';
-import { warnOf } from '../../../shared/client/service-writes.ts';
+import { checkChange } from '../../../shared/client/consequences/check.ts';
+import type { CheckOptions } from '../../../shared/client/service-writes.ts';
+import { yesFlag } from '../confirm.ts';
+import { reviewOn } from './consent.ts';
 
 export abstract class ServiceActionCommand extends ClientCommand {
   static override names = { '...': 'service' } as const;
   static override strict = false;
   static override flags = {
     ...waitFlags,
+    ...yesFlag,
     format: Flags.string({
       description: 'Output format: text, or json (one object per service)',
       options: ['text', 'json'],
@@ -29,7 +32,11 @@ export abstract class ServiceActionCommand extends ClientCommand {
   protected abstract readonly verb: 'restart' | 'stop' | 'start';
   /** What the command does to a spec. It throws for a service that the manager would refuse. */
   protected abstract readonly preview: (spec: ServiceSpec) => ServiceSpec;
-  protected abstract readonly act: (cluster: Cluster, id: string) => Promise<ServiceActionResponse>;
+  protected abstract readonly act: (
+    cluster: Cluster,
+    id: string,
+    options: CheckOptions,
+  ) => Promise<ServiceActionResponse>;
   /** The note for a service that was already in the requested state. */
   protected readonly unchanged: string = 'is unchanged';
 
@@ -46,7 +53,7 @@ export abstract class ServiceActionCommand extends ClientCommand {
     await withCluster(flags.socket, async (cluster) => {
       const services: Service[] = [];
       const change = async ({ id }: Service): Promise<void> => {
-        const { service, changed } = await this.act(cluster, id);
+        const { service, changed } = await this.act(cluster, id, { acceptsDangers: true });
         const { name } = service.spec.annotations;
         this.print(flags.format === 'json' ? JSON.stringify({ id, name, changed }) : name);
         if (!changed) this.terminal.err(`Service ${name} ${this.unchanged}\n`);
@@ -54,7 +61,7 @@ export abstract class ServiceActionCommand extends ClientCommand {
         if (note !== undefined) this.terminal.err(`${note}\n`);
         services.push(service);
       };
-      const named = await this.#checked(cluster, argv.map(String));
+      const named = await this.#checked(cluster, argv.map(String), flags);
       const progress = progressOn(this.terminal, flags.quiet);
       const timeoutMs = await this.changeAll(cluster, named, change, {
         timeoutMs: totalMs,
@@ -66,7 +73,11 @@ export abstract class ServiceActionCommand extends ClientCommand {
   }
 
   /** Checks all services before any is changed. */
-  async #checked(cluster: Cluster, references: readonly string[]): Promise<readonly Service[]> {
+  async #checked(
+    cluster: Cluster,
+    references: readonly string[],
+    flags: { readonly yes: boolean },
+  ): Promise<readonly Service[]> {
     const services = new Map<string, Service>();
     for (const reference of references) {
       const service = await findService(cluster.control, reference);
@@ -74,7 +85,8 @@ export abstract class ServiceActionCommand extends ClientCommand {
       services.set(service.id, service);
     }
     const actions = Array.from(services.keys(), (service) => ({ service, verb: this.verb }));
-    await warnOf(cluster, { actions }, warnOn(this.terminal));
+    const review = reviewOn(this.terminal, flags, `${this.verb} ${references.join(', ')}`);
+    await review(await checkChange(cluster, { actions }));
     return [...services.values()];
   }
 

@@ -110,7 +110,7 @@ describe('image digests', () => {
       assert.equal(await deploy('g', local, always, '--refuse-dangerous'), true);
   });
 
-  test('[CHG42] in a script, an official image keeps its digest, and another one needs --yes', async () => {
+  test('[CHG42] an official image keeps its digest, and another one needs --yes', async () => {
     const official = 'image: postgres, volumes: ["/srv/a:/data"]';
     const other = 'image: team/db, volumes: ["/srv/b:/data"]';
     await deploy('h', official);
@@ -132,6 +132,23 @@ describe('image digests', () => {
     await deploy('h', official, '--resolve-image=always');
     await deploy('i', `${other}, pull_policy: always`);
     for (const name of ['h_web', 'i_web']) assert.ok(imageOf(name).endsWith(FIRST), name);
+  });
+
+  test('[CHG10] [CHG42] a terminal gets the same image, and each pull_policy ends the refusal', async (t) => {
+    const official = 'image: postgres, volumes: ["/srv/c:/data"]';
+    const other = 'image: team/db, volumes: ["/srv/d:/data"]';
+    await deploy('j', official);
+    await deploy('k', other);
+    digest = SECOND;
+    await assert.rejects(deploy('k', other), /"pull_policy: always".*"pull_policy: missing"/);
+    for (let round = 0; round < 2; round += 1) await deploy('k', `${other}, pull_policy: missing`);
+    for (const stream of [process.stdin, process.stderr]) {
+      const { isTTY } = stream;
+      t.after(() => Object.assign(stream, { isTTY }));
+      stream.isTTY = true;
+    }
+    await deploy('j', official, '--yes');
+    for (const name of ['j_web', 'k_web']) assert.ok(imageOf(name).endsWith(FIRST), name);
   });
 
   test('a service that runs by its tag is pinned only on request, with its platforms', async () => {

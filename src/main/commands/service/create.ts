@@ -2,6 +2,8 @@
 import { splitAtArgument } from '../../cli/flags/arguments.ts';
 import { ClientCommand } from '../../cli/base-commands/client-command.ts';
 import { CommandError, ExitCode } from '../../cli/command-error.ts';
+import { yesFlag } from '../../cli/confirm.ts';
+import { reviewOn } from '../../cli/service/consent.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { progressOn } from '../../cli/rollout/progress.ts';
 import { environmentFilesOf } from '../../cli/service/environment-files.ts';
@@ -18,7 +20,7 @@ import { protectionCheck } from '../../../shared/client/deploy/apply/protection.
 import { deployWarnings } from '../../../shared/client/deploy/warnings/warnings.ts';
 import { warningsOf } from '../../cli/present/plan.ts';
 import { createService } from '../../../shared/client/service-writes.ts';
-import type { Warning } from '../../../shared/client/consequences/check.ts';
+import { type Warning, warningsAmong } from '../../../shared/client/consequences/check.ts';
 
 const SUFFIX_LETTERS = 5;
 
@@ -49,7 +51,7 @@ export class ServiceCreateCommand extends ClientCommand {
     '--config': 'mounted config',
   } as const;
   static override strict = false;
-  static override flags = { ...createFlags, ...waitFlags };
+  static override flags = { ...createFlags, ...waitFlags, ...yesFlag };
 
   async run(): Promise<void> {
     const { baseFlags, flags: own } = ServiceCreateCommand;
@@ -80,13 +82,14 @@ export class ServiceCreateCommand extends ClientCommand {
         withHostEngine(options),
       );
       const checkProtection = await protectionCheck(cluster, [spec]);
+      const review = reviewOn(this.terminal, flags, `create service ${spec.annotations.name}`);
       let known: readonly Warning[] = [];
       const { id } = await createService(
         cluster,
         await withReferences(control, pinned),
         (found) => {
-          known = found;
-          warn(warningsOf(found));
+          known = warningsAmong(found);
+          return review(found);
         },
       );
       this.print(id);

@@ -8,9 +8,9 @@ import {
   rollbackWarnings,
 } from '../../../shared/client/deploy/apply/protection.ts';
 import { findService } from '../../../shared/client/lookup.ts';
-import { linesOnceOn, warningsOf } from '../../cli/present/plan.ts';
+import { warningsOf } from '../../cli/present/plan.ts';
 import { progressOn } from '../../cli/rollout/progress.ts';
-import { confirmRollback } from '../../cli/service/confirm-rollback.ts';
+import { reviewOn } from '../../cli/service/consent.ts';
 import { waitFlags } from '../../cli/service/flags.ts';
 import { timeoutMsOf, waitForServices } from '../../cli/rollout/wait.ts';
 import { updateService, withLatestService } from '../../../shared/client/service-writes.ts';
@@ -32,10 +32,9 @@ export class ServiceRollbackCommand extends ClientCommand {
       const { id, spec, previousSpec } = stored;
       const checkProtection = await protectionCheck(cluster, [previousSpec ?? spec]);
       const update = { spec, rollback: true };
-      const warnOnce = linesOnceOn(this.terminal);
-      await confirmRollback(cluster, id, flags, warnOnce);
+      const review = reviewOn(this.terminal, flags, `roll back service ${spec.annotations.name}`);
       await withLatestService(cluster, stored, update, (latest) =>
-        updateService(cluster, latest, update, (warnings) => warnOnce(warningsOf(warnings))),
+        updateService(cluster, latest, update, review),
       );
       this.print(id);
       this.terminal.err(warningsOf(rollbackWarnings([spec], [previousSpec ?? spec])));

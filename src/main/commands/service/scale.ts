@@ -10,8 +10,9 @@ import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import { VALUES } from '../../../shared/spec/values.ts';
 import { SyntaxProblem } from '../../../shared/spec/syntax/problem.ts';
 import { timeoutMsOf, type Waited, waitForServices } from '../../cli/rollout/wait.ts';
-import { warningsOf } from '../../cli/present/plan.ts';
-import { updateService } from '../../../shared/client/service-writes.ts';
+import { yesFlag } from '../../cli/confirm.ts';
+import { reviewOn } from '../../cli/service/consent.ts';
+import { checkUpdate, unchecked } from '../../../shared/client/service-writes.ts';
 
 type ScaleRequest = { readonly reference: string; readonly replicas: string };
 
@@ -29,7 +30,7 @@ export class ServiceScaleCommand extends ClientCommand {
   static override examples = ['<%= config.bin %> <%= command.id %> web=5 db=1'];
   static override names = { '...': 'service=value' } as const;
   static override strict = false;
-  static override flags = waitFlags;
+  static override flags = { ...waitFlags, ...yesFlag };
 
   async run(): Promise<void> {
     const { argv, flags } = await this.parse(ServiceScaleCommand);
@@ -43,14 +44,21 @@ export class ServiceScaleCommand extends ClientCommand {
     const timeoutMs = timeoutMsOf(flags.timeout);
     await withCluster(flags.socket, async (cluster) => {
       const { control } = cluster;
+      // A refusal must come before the first change.
+      for (const { reference, replicas } of requests) {
+        const stored = await findService(control, reference);
+        const review = reviewOn(
+          this.terminal,
+          flags,
+          `scale service ${stored.spec.annotations.name}`,
+        );
+        await checkUpdate(cluster, stored, { spec: scaled(stored.spec, replicas) }, review);
+      }
       const waited: Waited[] = [];
       for (const { reference, replicas } of requests) {
-        const { id, spec: wanted } = await retryingConflicts(async (attempt) => {
+        const { id, spec: wanted } = await retryingConflicts(async () => {
           const stored = await findService(control, reference);
-          const spec = scaled(stored.spec, replicas, stored.spec.annotations.name);
-          return await updateService(cluster, stored, { spec }, (warnings) => {
-            if (attempt === 1) this.terminal.err(warningsOf(warnings));
-          });
+          return await unchecked.update(cluster, stored, { spec: scaled(stored.spec, replicas) });
         });
         const { name } = wanted.annotations;
         this.print(`${name} scaled to ${replicas}`);
@@ -63,11 +71,12 @@ export class ServiceScaleCommand extends ClientCommand {
   }
 }
 
-function scaled(spec: ServiceSpec, replicas: string, name: string): ServiceSpec {
+function scaled(spec: ServiceSpec, replicas: string): ServiceSpec {
   try {
     return VALUES.replicas.set(spec, VALUES.replicas.read(replicas));
   } catch (error) {
-    if (error instanceof SyntaxProblem) throw new CommandError(`${name}: ${error.message}`);
+    if (error instanceof SyntaxProblem)
+      throw new CommandError(`${spec.annotations.name}: ${error.message}`);
     throw error;
   }
 }

@@ -19,7 +19,7 @@ import { withLogin } from '../../cli/service/registry-auth.ts';
 import { updatedSpec } from '../../cli/service/spec-of-flags.ts';
 import { shellWords } from '../../../shared/spec/syntax/words.ts';
 import { yesFlag } from '../../cli/confirm.ts';
-import { confirmRollback } from '../../cli/service/confirm-rollback.ts';
+import { reviewOn } from '../../cli/service/consent.ts';
 import { NotConverged, timeoutMsOf, waitForServices } from '../../cli/rollout/wait.ts';
 import { linesOnceOn, warningsOf } from '../../cli/present/plan.ts';
 import {
@@ -76,7 +76,8 @@ export class ServiceUpdateCommand extends ClientCommand {
       const { id } = first;
       if (flags.image !== undefined) flags.image = await listedImage(cluster, flags.image);
       const warnOnce = linesOnceOn(this.terminal);
-      if (flags.rollback) await confirmRollback(cluster, id, flags, warnOnce);
+      const action = `${flags.rollback ? 'roll back' : 'update'} service ${first.spec.annotations.name}`;
+      const review = reviewOn(this.terminal, flags, action);
       const withFlags = async (stored: ServiceSpec): Promise<ServiceSpec> => {
         let spec = updatedSpec(
           await withNetworkNames(control, stored),
@@ -114,9 +115,7 @@ export class ServiceUpdateCommand extends ClientCommand {
         const waited = flags.detach
           ? []
           : await withRouteBaselines(cluster, [target], { isRollback: flags.rollback });
-        await updateService(cluster, service, { spec, rollback: flags.rollback }, (warnings) =>
-          warnOnce(warningsOf(warnings)),
-        );
+        await updateService(cluster, service, { spec, rollback: flags.rollback }, review);
         return { service, spec, next, known, checkProtection, waited };
       });
       const { service, spec, next, known, checkProtection, waited } = written;

@@ -15,6 +15,7 @@ import { skeinCommand } from '../../../../test/support/skein-command.ts';
 import { until } from '../../../../test/support/until.ts';
 import { findService } from '../../../shared/client/lookup.ts';
 import { routesIn } from '../../../shared/model/routes/route-matching.ts';
+import { containerOf } from '../../../shared/spec/edit.ts';
 import { connect, listReleases } from '../../api.ts';
 import { FakeDocker } from '../../cli/images/testing/fake-docker.ts';
 import { FakeTerminal } from '../../cli/testing/control-socket.ts';
@@ -180,6 +181,37 @@ test('[CHG11] [CHG12] a release has the commit of its image, and an older one is
     (await deploy(1, '--yes')).stderr,
     /shop_web runs commit \w{7}, which this checkout lacks/,
   );
+});
+
+test('[CHG25] a variable that a tracked file or the cluster has lost is no danger, unlike one of an untracked file', async () => {
+  await using project = await openProject(socket);
+  const git = (...args: string[]) => execFileSync('git', args, { cwd: project.path });
+  const deploy = (files: string, top = '') =>
+    project.deploy(
+      `${top}\nservices: { web: { image: web, deploy: { replicas: 0 }, env_file: [${files}], environment: { MODE: "\${MODE:-x}" } } }`,
+      '--detach',
+      'lines',
+    );
+  const all = 'app.env, .env, { path: absent.env, required: false }';
+  await project.write('app.env', 'A=1\nB=1\nC=1');
+  await project.write('.env', 'COMPOSE_PROFILES=a\nMODE=y\nD=1\nE=1\nF=1');
+  git('init', '-q');
+  git('add', 'app.env');
+  await deploy(all);
+  await project.write('app.env', 'A=1\nB=1');
+  await deploy(all);
+  await assert.rejects(deploy('.env'), /loses A, B,/);
+  await project.write('.env', 'COMPOSE_PROFILES=a\nMODE=y\nD=1\nE=1');
+  await assert.rejects(deploy(all), /loses F,/);
+
+  const stored = 'x-skein: { variables: cluster }';
+  const input = new FakeTerminal({ input: 'MODE=y\nD=1\nE=1\nF=1' });
+  await project.run('env:import', ['--stack=lines', '-'], input);
+  await deploy('app.env, .env', stored);
+  await project.run('env:rm', ['--stack=lines', '--yes', 'MODE', 'F']);
+  await deploy('app.env, .env', stored);
+  const { env } = containerOf((await findService(cluster.control, 'lines_web')).spec);
+  assert.deepEqual(env.toSorted(), ['A=1', 'B=1', 'D=1', 'E=1', 'MODE=x']);
 });
 
 test('Ctrl-C ends the build of a deploy, and releases the lock', async () => {

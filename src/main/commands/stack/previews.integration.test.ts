@@ -147,6 +147,27 @@ test('previews', async (t) => {
     }
   });
 
+  await t.test(
+    '[CHG57] in a preview, only a route that loses its protection needs consent',
+    async () => {
+      const deploy = async (...keys: readonly string[]) => {
+        await write(
+          'preview.yaml',
+          `${previewFile(PORTS, ...keys)}\nvolumes: { old: {}, new: {} }`,
+        );
+        return key('deploy', '--detach shop-pr-5');
+      };
+      const closed = ROUTES.replace('port: 80', 'port: 80, allow: [203.0.113.0/24]');
+      await deploy(closed, 'volumes: ["old:/data"]');
+      assert.match((await deploy(closed, 'volumes: ["new:/data"]')).stderr, /is not copied/);
+      await key('rollback', '--detach shop-pr-5 1');
+      await admin('service:update', '-d --mount-add=src=shop-pr-5_new,dst=/data shop-pr-5_web');
+      await assert.rejects(deploy(ROUTES), /loses its allow/);
+      await key('stack:rm', '--volumes --yes shop-pr-5');
+      await write('preview.yaml', previewFile(PORTS, ROUTES));
+    },
+  );
+
   await t.test('[MNG240] stack ls and the console show previews apart', async () => {
     await admin('env:set', '--stack=web PASSWORD', 'web');
     await admin(

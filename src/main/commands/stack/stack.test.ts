@@ -63,9 +63,8 @@ describe('stack commands', () => {
     assert.equal((await run('deploy', FILE, '--dry-run')).stdout, plan);
     assert.equal((await run('diff', FILE)).stdout, plan);
     const { stdout, stderr } = await run('deploy', FILE, '--detach', '--verbose');
-    const [note = '', address = '', replicas = '', ...rest] = stderr.split('\n');
+    const [note = '', replicas = '', ...rest] = stderr.split('\n');
     assert.match(note, /^Note: unlike Compose: /);
-    assert.match(address, /^Note: unlike Compose: .*com\.skein\.peer/);
     assert.match(replicas, /^Note: unlike Compose \(shop_web\): replicas share one address/);
     assert.deepEqual([stdout, rest.join('\n').startsWith(plan)], ['', true]);
     assert.match((await run('diff', FILE)).stdout, /^nothing to change/);

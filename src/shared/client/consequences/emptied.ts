@@ -48,6 +48,7 @@ export function* emptied(
   after: ServiceSpec,
   unset: readonly UnsetValue[],
   payloadOf: PayloadFinder,
+  isDeleted: (variable: string) => boolean,
 ): Generator<Finding, readonly string[]> {
   const { name } = after.annotations;
   const [old, now] = [environmentOf(before), environmentOf(after)];
@@ -64,13 +65,16 @@ export function* emptied(
     }
     if (object !== name) return [];
     if (kind === 'environment') return isShortened(old.get(key), now.get(key)) ? [key] : [];
-    if (kind === 'env_file') return [...old.keys()].filter((each) => !now.has(each));
+    if (kind === 'env_file')
+      return [...old.keys()].filter((each) => !now.has(each) && !isDeleted(each));
     const [was, is] = [before, after].map((spec) =>
       containerOf(spec)[kind === 'command' ? 'args' : 'command'].join(''),
     );
     return isShortened(was, is) ? [`its ${kind}`] : [];
   };
-  const causes = unset.filter((value) => lostBy(value).length > 0);
+  const causes = unset.filter(
+    (value) => !value.missing.every(isDeleted) && lostBy(value).length > 0,
+  );
   for (const [isFile, values] of Map.groupBy(causes, ({ kind }) => kind === 'env_file')) {
     const lost = listText(values.flatMap(lostBy));
     const missing = new Set(values.flatMap((value) => value.missing));

@@ -20,5 +20,10 @@ export function gatherCommands(
       ...scaled.map((spec) => `${spec.annotations.name}=${count(spec)}`),
     );
   if (scaled.length === 0) return [change];
-  return [scale((spec) => Number(keepsOne(spec.annotations.name))), change, scale(concurrencyOf)];
+  // The last command restores the replicas, so it must not be refused in a script.
+  return [
+    scale((spec) => Number(keepsOne(spec.annotations.name))),
+    change,
+    `${scale(concurrencyOf)} --yes`,
+  ];
 }

@@ -2,6 +2,7 @@
 import type { ServiceVariables, VariableSetting } from '../../stack/variable-uses.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
 import { BUILD_LABEL } from '../../model/images/built.ts';
+import { isComposeSetting } from '../../model/variables.ts';
 import { parseOrigin } from '../build-origin.ts';
 import { recordOf, type VariablesRecord } from '../variables-label.ts';
 import { environmentOf, listText, type PayloadFinder } from './emptied.ts';
@@ -20,6 +21,9 @@ type Comparison = {
   readonly payloadOf: PayloadFinder;
   /** Variables that already have a warning. */
   readonly reported: readonly string[];
+  /** Whether the user has deleted the variable from a tracked file or from the stored ones. */
+  readonly isDeleted: (variable: string) => boolean;
+  readonly usesStored: boolean;
 };
 
 /** Whether `old` is `now` with other texts in place of these defaults. */
@@ -45,7 +49,7 @@ function settingText({ key, item }: VariableSetting): string {
 }
 
 function* defaulted(comparison: Comparison, record: VariablesRecord): Iterable<Finding> {
-  const { before, after, desired, variables, ofStack, payloadOf, reported } = comparison;
+  const { before, after, desired, variables, ofStack, payloadOf, reported, isDeleted } = comparison;
   const [oldValues, newValues] = [before, after].map(
     (spec) => spec && settingValues(spec, payloadOf),
   );
@@ -54,7 +58,10 @@ function* defaulted(comparison: Comparison, record: VariablesRecord): Iterable<F
   const lostIn = (setting: VariableSetting): readonly string[] => {
     const { key, uses } = setting;
     const unset = uses
-      .filter(({ name, fallback }) => fallback !== undefined && !reported.includes(name))
+      .filter(
+        ({ name, fallback }) =>
+          fallback !== undefined && !reported.includes(name) && !isDeleted(name),
+      )
       .filter(({ name }) => record.has(`set:${name}`) || !record.has(`unset:${name}`));
     if (unset.length === 0) return [];
     const [old, now] = [new Map(oldValues?.(setting)), new Map(newValues?.(setting))];
@@ -86,14 +93,16 @@ function* defaulted(comparison: Comparison, record: VariablesRecord): Iterable<F
 }
 
 export function* lostVariables(comparison: Comparison): Iterable<Finding> {
-  const { before, after, variables, reported } = comparison;
+  const { before, after, variables, reported, isDeleted, usesStored } = comparison;
   const record = recordOf(before ? [before] : []);
   if (variables !== undefined) yield* defaulted(comparison, record);
   if (before === undefined || (variables?.ownKeys === undefined && !record.has('env_file'))) return;
+  // The record may be from before the switch to stored variables.
+  if (variables?.hasOnlyStored === true) return;
   const now = environmentOf(after);
-  const lost = [...environmentOf(before).keys()].filter(
-    (key) => !now.has(key) && !record.has(`own:${key}`) && !reported.includes(key),
-  );
+  const lost = [...environmentOf(before).keys()]
+    .filter((key) => !now.has(key) && !record.has(`own:${key}`) && !reported.includes(key))
+    .filter((key) => !isDeleted(key) && !(usesStored && isComposeSetting(key)));
   if (lost.length === 0) return;
   const { name } = after.annotations;
   const text = `service ${name} loses ${listText(lost)}, which no env_file sets; check that your files are up to date`;

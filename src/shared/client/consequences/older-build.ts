@@ -20,7 +20,7 @@ export function* olderBuild(
   // A reproducible build has no time.
   const byTime = next.builtMs > 0 ? next.builtMs - running.builtMs : 0;
   if ((byCommit || byTime) >= 0) {
-    const text = `service ${name} runs commit ${running.commit.slice(0, 7)}, which this checkout lacks. Pull first, or its changes are undone`;
+    const text = `service ${name} runs commit ${running.commit.slice(0, 7)}, which this checkout lacks. Pull first, or its changes are undone. If a squash, a rebase or a force-push has replaced that commit, nothing is lost`;
     if (isAhead) yield warning('older-build', name, '', text);
     return;
   }

@@ -37,6 +37,6 @@ export function* tagMoved(
   if (data === undefined || isJob(after) || taskCount(before) === 0) return;
   const text =
     `service ${name} has data, and gets another image because the tag ${unpinned(image)} has moved. ` +
-    'If the image is your own, set "pull_policy: always". Otherwise keep its image with --resolve-image changed, or update it with --service';
+    'Set "pull_policy: always" to take each new image, as for your own code, or "pull_policy: missing" to keep the running one. To update it once, deploy with --service';
   yield warning('tag-moved', name, data, text);
 }

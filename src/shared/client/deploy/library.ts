@@ -1,8 +1,8 @@
 /** The calls with which a program makes a release. */
 import type { Cluster } from '../cluster.ts';
 import { type Warning, warningText } from '../consequences/check.ts';
-import { ClientError } from '../errors.ts';
-import { requireAccepted } from './apply/apply.ts';
+import { type ConsentOptions, requireConsent } from '../consequences/consent.ts';
+import { type Applied, apply as applySteps, requireAccepted } from './apply/apply.ts';
 import { requireApproved } from './apply/approval.ts';
 import { type DriverOptions, ReleaseDriver } from './driver.ts';
 import { type LockOptions, type StackLock, withStackLock } from './apply/lock.ts';
@@ -14,10 +14,9 @@ import type { DesiredStack, Plan } from './steps.ts';
 const TIMEOUT_MS = 600_000;
 
 export type DeployOptions = Pick<LockOptions, 'author' | 'signal' | 'onNote'> &
-  Partial<Omit<DriverOptions, 'display'>> & {
+  Partial<Omit<DriverOptions, 'display'>> &
+  ConsentOptions & {
     readonly prune?: boolean;
-    /** Without this, a plan with dangerous changes is refused. */
-    readonly acceptsDangers?: boolean;
     /** Sees the plan before anything changes, and may throw to cancel the deploy. */
     readonly onPlan?: (plan: Plan) => void | Promise<void>;
   };
@@ -32,14 +31,7 @@ export function deployStack(
   desired: DesiredStack,
   options: DeployOptions = {},
 ): Promise<Released> {
-  const {
-    prune = false,
-    atomic = false,
-    timeoutMs = TIMEOUT_MS,
-    acceptsDangers,
-    onPlan,
-    onNote,
-  } = options;
+  const { prune = false, atomic = false, timeoutMs = TIMEOUT_MS, onPlan, onNote } = options;
   const settings = { ...options, timeoutMs };
   const stack = desired.owner.value;
   const replan = () => planDeploy(cluster, desired, { prune, atomic });
@@ -52,9 +44,7 @@ export function deployStack(
     await resuming(cluster, () => requireApproved(cluster, plan), lock);
     warn(plan.warnings ?? []);
     await onPlan?.(plan);
-    const dangers = (plan.dangers ?? []).map(({ text }) => text);
-    if (dangers.length > 0 && !acceptsDangers)
-      throw new ClientError('refused', [...dangers, 'set acceptsDangers to deploy anyway']);
+    requireConsent(plan.dangers, options);
     const driver = new ReleaseDriver(cluster, lock, settings, { warn });
     const { applied, release, checkProtection } = await driver.deploy({ desired, plan, replan });
     if (!options.isDetached) await checkProtection();
@@ -62,12 +52,23 @@ export function deployStack(
   });
 }
 
+/** Stores all changes of a plan at once, without a lock or a release. */
+export async function apply(
+  cluster: Cluster,
+  plan: Plan,
+  options: Parameters<typeof applySteps>[2] & ConsentOptions = {},
+): Promise<Applied> {
+  requireConsent(plan.dangers, options);
+  return await applySteps(cluster, plan, options);
+}
+
 /** Applies a plan as a release that the caller's `verify` checks. A failed one is rolled back like any other. */
-export function applyRelease(
+export async function applyRelease(
   cluster: Cluster,
   lock: StackLock,
-  options: ReleaseOptions,
+  options: ReleaseOptions & ConsentOptions,
 ): Promise<Released> {
+  requireConsent(options.plan.dangers, options);
   const { timeoutMs = TIMEOUT_MS, check } = options;
-  return new ReleaseDriver(cluster, lock, { timeoutMs, ...check }).applyVerified(options);
+  return await new ReleaseDriver(cluster, lock, { timeoutMs, ...check }).applyVerified(options);
 }

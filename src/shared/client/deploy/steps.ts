@@ -1,6 +1,7 @@
 /** A plan: plain data that survives `JSON.stringify`, so it can be shown in one place and applied in another. */
 import { policySubject } from '../../model/data/stack-policy.ts';
 import type { DesiredCluster } from '../../stack/cluster-file.ts';
+import type { SharedSource } from '../../stack/variable-uses.ts';
 import type { VolumeProtection } from '../../stack/volume-settings.ts';
 import type { Consequence } from '../../wire/gen/consequences.ts';
 import type { RoomRequest } from '../../wire/gen/releases.ts';
@@ -33,6 +34,10 @@ export type DesiredStack = Pick<
   readonly building?: readonly string[];
   /** The built services that run a commit which the deploying checkout lacks. */
   readonly aheadOfCheckout?: readonly string[];
+  /** Whether the files list the stack only by a pattern. */
+  readonly isPreview?: boolean;
+  /** The sources of variables that every checkout has alike: tracked env files, and the stored variables. */
+  readonly sharedSources?: readonly SharedSource[];
   /** The services whose image was loaded again under its tag, each with the restart count that it had then. */
   readonly reloaded?: readonly { readonly name: string; readonly forceUpdate: number }[];
   /** The dangers that were found while the images were built and pinned. */

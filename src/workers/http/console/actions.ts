@@ -17,6 +17,7 @@ import {
   warningsAmong,
   warningText,
 } from '../../../shared/client/consequences/check.ts';
+import type { CheckOptions } from '../../../shared/client/service-writes.ts';
 import { ClientError } from '../../../shared/client/errors.ts';
 
 type Request = Pick<ConsoleRequest, 'cluster'>;
@@ -57,7 +58,9 @@ export async function act(request: Request, action: Action): Promise<ActionCheck
   const { id } = await targetOf(request, action);
   const check = await checkOn(request, action, id);
   if (check.refusals.length > 0) throw new ClientError('refused', check.refusals);
-  if (action.verb === 'scale') await scaleService(request.cluster, id, action.replicas);
-  else await VERBS[action.verb](request.cluster, id);
+  // The user has confirmed the dialog that shows this check.
+  const options: CheckOptions = { acceptsDangers: true };
+  if (action.verb === 'scale') await scaleService(request.cluster, id, action.replicas, options);
+  else await VERBS[action.verb](request.cluster, id, options);
   return check;
 }

@@ -3,10 +3,7 @@ import { requireApproved } from '../../../shared/client/deploy/apply/approval.ts
 import { planDeploy } from '../../../shared/client/deploy/plan/plan.ts';
 import { listReleases } from '../../../shared/client/deploy/releases.ts';
 import { planRollback } from '../../../shared/client/deploy/rollback/rollback.ts';
-import {
-  type PlannedStack,
-  withScriptImages,
-} from '../../../shared/client/deploy/script-images.ts';
+import { type PlannedStack, withKeptImages } from '../../../shared/client/deploy/kept-images.ts';
 import type { DesiredStack, Plan } from '../../../shared/client/deploy/steps.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import type { Finding } from '../../../shared/client/consequences/facts.ts';
@@ -54,7 +51,7 @@ export async function planPinned(
   const desired = { ...uploaded, services, imageDangers };
   const planOf = (stack: DesiredStack): Promise<Plan> => planDeploy(cluster, stack, { prune });
   const first = { desired, plan: await planOf(desired) };
-  return { ...(await withScriptImages(control, first, undefined, planOf)), imageWarnings };
+  return { ...(await withKeptImages(control, first, undefined, planOf)), imageWarnings };
 }
 
 export async function planUpload(request: ConsoleRequest, input: DeployInput): Promise<DeployPlan> {

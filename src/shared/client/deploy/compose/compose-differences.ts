@@ -17,6 +17,7 @@ import {
   isSentinel,
   setsAddresses,
   storesOwnAddress,
+  trustsByName,
 } from './expected-addresses.ts';
 import { RESTART_DIFFERENCES } from './default-restart.ts';
 import { losesClientAddress, losesIpv6Address } from './client-address.ts';
@@ -48,8 +49,7 @@ export const DIFFERENCES = {
   ...RESTART_DIFFERENCES,
   'source-address': {
     text: `a service connects from another address than its name resolves to; if one trusts another by name, add ${PEER_LABEL}=true to deploy.labels of both`,
-    applies: (spec) => hasComposeDefaults(spec.annotations) && hasVirtualIp(spec),
-    isGeneral: true,
+    applies: (spec, draft) => hasVirtualIp(spec) && !isPeer(spec) && trustsByName(spec, draft),
   },
   'outgoing-address': {
     text: "a service's outgoing address is its node's, and changes when it moves; to keep it, add a constraint such as node.hostname == NAME",

@@ -74,7 +74,7 @@ test('[MNG16] a stack gets one line about restarts, once', () =>
   inCluster(async (cluster) => {
     const general = async (services: object) =>
       ((await deployFile(cluster, { services })).differences ?? []).filter(
-        (each) => each.isGeneral && each.code !== 'source-address',
+        (each) => each.isGeneral,
       );
     const first = await general({ web: { image, restart: 'always' } });
     assert.deepEqual(
@@ -95,7 +95,7 @@ for (const [addresses, count] of [
   [['127.0.0.1', '127.0.0.1'], 1],
   [['192.0.2.1', '192.0.2.2'], 2],
 ] as const) {
-  test(`[MNG16] only the first plan on nodes at ${addresses.join(' and ')} has the lines about addresses`, () =>
+  test(`[MNG16] only the first plan on nodes at ${addresses.join(' and ')} can have the line about the outgoing address`, () =>
     inCluster(async (cluster, { store }) => {
       for (const [at, addr] of addresses.entries())
         await store.update((tx) =>
@@ -105,13 +105,27 @@ for (const [addresses, count] of [
         differenceLines((await deployFile(cluster, { services })).differences ?? []).flatMap(
           (line) => /^unlike Compose: .*(com\.skein\.peer|outgoing address)/.exec(line)?.[1] ?? [],
         );
-      assert.deepEqual(
-        await lines({ web: { image } }),
-        ['com.skein.peer', 'outgoing address'].slice(0, count),
-      );
+      assert.deepEqual(await lines({ web: { image } }), count > 1 ? ['outgoing address'] : []);
       assert.deepEqual(await lines({ web: { image: 'b' }, api: { image } }), []);
     }));
 }
+
+test('[MNG16] only a service whose settings seem to trust another by name gets the line about source addresses', () =>
+  inCluster(async (cluster) => {
+    const settings = {
+      proxy: 'UPSTREAM=app',
+      app: 'TRUSTED_PROXIES=127.0.0.1,proxy',
+      api: 'ALLOWED_HOSTS=proxy',
+      wiki: 'TRUSTED_PROXIES=10.0.0.0/8',
+    };
+    const services = Object.fromEntries(
+      Object.entries(settings).map(([name, line]) => [name, { image, environment: [line] }]),
+    );
+    const { differences = [] } = await deployFile(cluster, { services });
+    const { services: named = [] } =
+      differences.find(({ code }) => code === 'source-address') ?? {};
+    assert.match(named.join(), /^[a-z]+_app$/);
+  }));
 
 test('[MNG12] the plan names the services that a Docker Engine node may run again', () =>
   inCluster(async (cluster, { store }) => {

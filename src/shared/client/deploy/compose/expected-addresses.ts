@@ -18,6 +18,11 @@ const REPLICATES = /\b(?:replicaof|slaveof)\b|_REPLICATION_MODE=/i;
 const REDIS_CLUSTER = /cluster-enabled\W+yes|^(?:REDIS|VALKEY)_NODES=/im;
 const CLUSTER_NODES_MIN = 3;
 const CLUSTER_ANNOUNCES = /cluster[-_](?:announce[-_]ip|preferred[-_]endpoint[-_]type\W+hostname)/i;
+/** A setting that lists who may connect, or whose forwarded headers count. */
+const TRUSTS =
+  /trust|allow|white[-_]?list|real[-_]?ip|internal[-_]?prox|mynetworks|^\s*host(?:ssl)?\s|^\s*Require host/i;
+/** Such a setting names what clients ask for, and not where they come from. */
+const NAMES_ITSELF = /origin|domain|(?:allowed|trusted)[-_]?hosts/i;
 const COMMENTS = /^#.*/gm;
 
 /** Reads the variables, the command and the files, except those that travel as an archive. */
@@ -42,6 +47,18 @@ export function expectsBridgeSubnet(spec: ServiceSpec, draft: Draft): boolean {
 
 const textOf = (spec: ServiceSpec, draft: Draft): string =>
   settingsOf(spec, draft).join('\n').replaceAll(COMMENTS, '');
+
+/** Whether a setting that looks like a list of trusted clients names another service of the stack. */
+export function trustsByName(spec: ServiceSpec, draft: Draft): boolean {
+  const lines = textOf(spec, draft).split('\n');
+  const settings = lines.filter((line) => TRUSTS.test(line) && !NAMES_ITSELF.test(line));
+  const words = new Set(settings.flatMap((line) => line.split(/[^\w.-]+/)));
+  return draft.desired.services
+    .filter(({ annotations }) => words.size > 0 && annotations.name !== spec.annotations.name)
+    .some(({ task }) =>
+      task.networks.some(({ aliases }) => aliases.some((each) => words.has(each))),
+    );
+}
 
 /** One that announces host names is left out, because it stores no address. */
 export function isSentinel(spec: ServiceSpec, draft: Draft): boolean {

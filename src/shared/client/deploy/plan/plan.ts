@@ -24,6 +24,7 @@ import type { DesiredStack, Plan } from '../steps.ts';
 import { earlyJobWarnings, planVolumes } from './volumes.ts';
 import { checkChange, warningsAmong, warningText } from '../../consequences/check.ts';
 import { consequences } from '../../consequences/compare.ts';
+import { inPreview } from '../../consequences/consent.ts';
 import { specFacts } from '../../consequences/facts.ts';
 import { startedWarning } from '../../consequences/started.ts';
 import { type Consequence, PlannedDeploy } from '../../../wire/gen/consequences.ts';
@@ -120,7 +121,9 @@ function finished(
   { draft, planned, ofFiles, room }: Drafted,
   checked: readonly Consequence[],
 ): Plan {
-  const found = [...checked, ...ofFiles];
+  const found = [...checked, ...ofFiles].map((each) =>
+    draft.desired.isPreview === true ? inPreview(each) : each,
+  );
   const { refusals, changes, steps, warnings, differences } = draft;
   for (const { severity, service: name, text } of found)
     if (severity === 'refusal') refusals.push({ code: 'conflict', kind: 'service', name, text });

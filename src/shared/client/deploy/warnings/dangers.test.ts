@@ -9,7 +9,7 @@ import { readStack } from '../../../stack/in-memory.ts';
 import type { ServiceSpec } from '../../../wire/gen/specs.ts';
 import { type BuildOrigin, withOrigin } from '../../build-origin.ts';
 import type { Cluster } from '../../cluster.ts';
-import { checkChange, warningText } from '../../consequences/check.ts';
+import { checkChange, warningsAmong, warningText } from '../../consequences/check.ts';
 import { findService } from '../../lookup.ts';
 import { stopService } from '../../operator.ts';
 import { updateService } from '../../service-writes.ts';
@@ -297,8 +297,11 @@ test("[CHG13] a migration's rollback is refused, and only warns for Docker's cli
     const update = { spec: job.spec, rollback: true };
     const warnings: string[] = [];
     const rollBack = (isLenient: boolean) =>
-      updateService(cluster, job, { ...update, isLenient }, (found) =>
-        warnings.push(...found.map(warningText)),
+      updateService(
+        cluster,
+        job,
+        { ...update, isLenient },
+        (found) => void warnings.push(...warningsAmong(found).map(warningText)),
       );
     await assert.rejects(rollBack(false), /cannot roll back s_job: .*skein stack rollback s/);
     assert.equal(containerOf((await rollBack(true)).spec).image, 'job:1');

@@ -10,7 +10,7 @@ import { tagMoved } from '../../consequences/tag-moved.ts';
 import { reportsIn } from '../../reported-data.ts';
 import { type Draft, nameOf, type Stored } from '../draft.ts';
 import type { PlannedObjects } from '../resolving.ts';
-import { recordOf, variablesOf } from '../../variables-label.ts';
+import { isDeletedIn, recordOf, variablesOf } from '../../variables-label.ts';
 import { fileName, holds } from '../versions.ts';
 
 const byName = (all: readonly Stored[]) => new Map(all.map((each) => [nameOf(each), each]));
@@ -58,7 +58,9 @@ export function* fileDangers(draft: Draft, objects: PlannedObjects): Iterable<Fi
     const { name } = spec.annotations;
     const [before, after] = [stored.get(name), changed.get(name)];
     const unset = [name, ''].flatMap((key) => unsetOf.get(key) ?? []);
-    const reported = before && after ? yield* emptied(before, after, unset, payloadOf) : [];
+    const isDeleted = isDeletedIn(before ? recordOf([before]) : ofStack, desired.sharedSources);
+    const reported =
+      before && after ? yield* emptied(before, after, unset, payloadOf, isDeleted) : [];
     const specs = { before, after: after ?? before ?? spec, desired: spec };
     yield* lostVariables({
       ...specs,
@@ -66,6 +68,8 @@ export function* fileDangers(draft: Draft, objects: PlannedObjects): Iterable<Fi
       ofStack,
       payloadOf,
       reported,
+      isDeleted,
+      usesStored: desired.usesStoredVariables === true,
     });
     if (after && neverRuns(after) && !(before && neverRuns(before))) {
       const text = `service ${name} has a schedule and 0 replicas, so it never runs. Remove "replicas": a scheduled job has tasks only during its runs`;

@@ -16,8 +16,9 @@ const referencesIn = (list: Tree): readonly string[] => [
 
 export function serviceVariablesIn(
   { stack, tree, written }: ProjectTrees,
-  { uses, valueOf }: Outside,
+  outside: Outside,
 ): ServiceVariables[] {
+  const { uses, valueOf } = outside;
   const usesIn = (value: Tree): readonly VariableUse[] => {
     if (value.kind === 'text') return uses.at(value.place);
     const values = Array.from(entriesOf(value).values(), (entry) => entry.value);
@@ -55,6 +56,14 @@ export function serviceVariablesIn(
       { key: 'env_file', uses: files ? usesIn(files) : [] },
     ].filter((setting) => setting.uses.length > 0);
     if (settings.length === 0 && files === undefined) return [];
-    return { service: scopedName(stack, name), settings, ...(files && { ownKeys: [...own] }) };
+    const isStored = (item: Tree): boolean =>
+      outside.project.hasStoredVariables &&
+      outside.isDotEnv(wordOf(item) ?? textOf(item, 'path') ?? '');
+    return {
+      service: scopedName(stack, name),
+      settings,
+      ...(files && { ownKeys: [...own] }),
+      ...(itemsOf(files).length > 0 && itemsOf(files).every(isStored) && { hasOnlyStored: true }),
+    };
   });
 }

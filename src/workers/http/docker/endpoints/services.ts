@@ -21,7 +21,8 @@ import { withNetworkIds } from './service-networks.ts';
 import {
   createService,
   updateService,
-  type Warn,
+  type Review,
+  reviewBy,
 } from '../../../../shared/client/service-writes.ts';
 import { warningText } from '../../../../shared/client/consequences/check.ts';
 import { singleLine } from '../../../../shared/kit/message-lines.ts';
@@ -75,11 +76,12 @@ function withSentAuth(spec: ServiceSpec, { headers }: Request): ServiceSpec | un
   return withContainer(spec, { pullOptions: { registryAuth } });
 }
 
-/** Docker's CLI prints these as they are. */
-const addTo =
-  (texts: string[]): Warn =>
-  (found) =>
-    void texts.push(...found.map((each) => singleLine(warningText(each))));
+/** Docker's CLI prints these as they are. It has no way to consent, so a danger only warns. */
+const addTo = (texts: string[]): Review =>
+  reviewBy({
+    acceptsDangers: true,
+    onWarnings: (found) => void texts.push(...found.map((each) => singleLine(warningText(each)))),
+  });
 
 const create: Handler = async (request, context) => {
   const sent = translated(request, (body) => serviceSpecOf(body, { version: request.version }));

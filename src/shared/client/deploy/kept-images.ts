@@ -1,4 +1,4 @@
-/** What a deploy by a script or the console does about tags that have moved or cannot be resolved, since it cannot ask about each service (CHG42). */
+/** What a deploy does about tags that have moved or cannot be resolved, with or without a terminal (CHG42). */
 import type { Control } from '../cluster.ts';
 import { hasOfficialImage } from '../consequences/tag-moved.ts';
 import type { DesiredStack, Plan } from './steps.ts';
@@ -13,7 +13,7 @@ const keptText = (name: string): string =>
  * An official image keeps its running digest, as under Compose, unless the user has asked for the newest image.
  * Any other image may have the team's new code, so keeping it silently would be wrong, and it stays a danger.
  */
-export async function withScriptImages(
+export async function withKeptImages(
   control: Control,
   { desired, plan }: PlannedStack,
   which: Resolving | undefined,
