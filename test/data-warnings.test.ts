@@ -10,8 +10,6 @@ import { newBearer, secretFor } from '../src/main/runtime/tokens/stored.ts';
 import { updateMountsRecord } from '../src/main/workloads/volumes/node-data/stored.ts';
 import { knownRisks, rolloutNotes } from '../src/shared/client/data-notes.ts';
 import { deployStack } from '../src/shared/client/deploy/testing/deploy.ts';
-import { SOURCE_LABEL } from '../src/shared/model/images/built.ts';
-import { withServiceLabel } from '../src/shared/model/services/job-runs.ts';
 import { createService, updateService } from '../src/shared/client/service-writes.ts';
 import { Code } from '../src/shared/rpc/errors.ts';
 import { specAfterScale } from '../src/shared/rpc/operator-changes.ts';
@@ -312,12 +310,7 @@ describe('the check of a change', () => {
       const stackWith = (replicas: number) => {
         const worker = db(['v:/v'], { image: 'worker', deploy: { replicas } });
         const stack = stackOfFile({ services: { ...others, worker }, volumes: { v: {} } });
-        const services = stack.services.map((spec) =>
-          spec.annotations.name === 's_worker' && isBuilt
-            ? withServiceLabel(spec, SOURCE_LABEL, 'build')
-            : spec,
-        );
-        return { ...stack, services };
+        return { ...stack, builtImages: isBuilt ? ['worker'] : [] };
       };
       await deployStack(cluster, stackWith(1));
       const { dangers = [] } = await planDeploy(cluster, stackWith(2));

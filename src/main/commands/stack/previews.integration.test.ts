@@ -161,7 +161,7 @@ test('previews', async (t) => {
       await deploy(closed, 'volumes: ["old:/data"]');
       assert.match((await deploy(closed, 'volumes: ["new:/data"]')).stderr, /is not copied/);
       await key('rollback', '--detach shop-pr-5 1');
-      await admin('service:update', '-d --mount-add=src=shop-pr-5_new,dst=/data shop-pr-5_web');
+      await admin('service:rollback', '-d shop-pr-5_web');
       await assert.rejects(deploy(ROUTES), /loses its allow/);
       await key('stack:rm', '--volumes --yes shop-pr-5');
       await write('preview.yaml', previewFile(PORTS, ROUTES));

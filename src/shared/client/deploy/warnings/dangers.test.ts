@@ -119,7 +119,7 @@ test('[CHG7] an update or a rollback of one service warns before it opens a rout
     assert.deepEqual([found?.code, found?.dangerous], ['unprotected', true]);
     let said = '';
     await updateService(cluster, stored, { spec: stored.previousSpec ?? assert.fail() }, (all) => {
-      said = all.map(warningText).join();
+      said = warningsAmong(all).map(warningText).join();
     });
     assert.match(said, /a.test loses its allow/);
   }));
@@ -331,7 +331,7 @@ test('[CHG10] a moved tag is a danger for a service with data, unless the file o
     for (const more of [{}, { environment: ['A=1'] }]) {
       assert.match(
         await dangersOf(cluster, pinned('2', more)),
-        /^tag-moved: service s_db [^\n]*--resolve-image changed[^\n]*$/,
+        /^tag-moved: service s_db [^\n]*pull_policy: missing[^\n]*$/,
       );
     }
     assert.match(await dangersOf(cluster, pinned('2', {}, {})), /^tag-moved: service s_web /m);
