@@ -513,7 +513,10 @@ test('[MNG260] an untracked file belongs to the stacks that name it, and the pri
     for (const name of ['staging.yaml', 'preview.yaml']) await write(name, 'services: {}');
     await compose(db, more);
     assert.equal(await usersOf('a.env'), 'shop', db);
-    const message = await diff('shop-staging').then(assert.fail, (error: Error) => error.message);
+    const message = await diff('shop-staging').then(
+      () => assert.fail(db),
+      (error: Error) => error.message,
+    );
     const [, line = assert.fail(message)] =
       /to shop\. .* "(.*)" to staging.yaml/.exec(message) ?? [];
     await write('staging.yaml', line.replace('FILE', 'b.env'));
