@@ -308,9 +308,12 @@ describe('the check of a change', () => {
     ] as const) {
       await emptyCluster();
       const stackWith = (replicas: number) => {
-        const worker = db(['v:/v'], { image: 'worker', deploy: { replicas } });
-        const stack = stackOfFile({ services: { ...others, worker }, volumes: { v: {} } });
-        return { ...stack, builtImages: isBuilt ? ['worker'] : [] };
+        const worker = db(['v:/v'], {
+          image: 'worker',
+          deploy: { replicas },
+          ...(isBuilt && { build: '.' }),
+        });
+        return stackOfFile({ services: { ...others, worker }, volumes: { v: {} } });
       };
       await deployStack(cluster, stackWith(1));
       const { dangers = [] } = await planDeploy(cluster, stackWith(2));

@@ -249,8 +249,8 @@ test("a stack's service whose replicas do not share their data is named, with th
   const stack = '--label com.docker.stack.namespace=shop';
   await cluster.service('web', `${stack} ${MOUNT}`, 'a', 'b');
   await cluster.service('files', `${stack} --mount type=bind,source=/srv/up,target=/up`, 'a', 'a');
-  await cluster.service('apart', `${stack} ${MOUNT} --replicas-max-per-node 1`, 'a', 'b');
-  await cluster.service('plain', MOUNT, 'a', 'b');
+  await cluster.service('apart', `--yes ${stack} ${MOUNT} --replicas-max-per-node 1`, 'a', 'b');
+  await cluster.service('plain', `--yes ${MOUNT}`, 'a', 'b');
   const commands = async () =>
     (await cluster.findings()).flatMap((each) =>
       each.code === 'unshared-data' ? each.commands : [],

@@ -227,7 +227,7 @@ export class Site implements Disposable {
     await allow(home, standby);
     for (const [key, { life }] of Object.entries(stack.services)) {
       const id = cluster.service(`${name}_${key}`)?.id ?? assert.fail();
-      if (life === 'stopped') await cluster.during(stopService(client, id));
+      if (life === 'stopped') await cluster.during(stopService(client, id, options));
     }
     for (const [volume, { failover }] of this.volumes) {
       if (!volume.startsWith(`${name}_`) || failover === undefined) continue;

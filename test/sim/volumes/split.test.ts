@@ -32,7 +32,9 @@ async function open() {
     const [, , verb, ...words] = shellWords(line);
     const [flag, value = '', name = ''] = words;
     if (verb === 'scale') {
-      for (const [service = '', count] of words.map((word) => word.split('=')))
+      for (const [service = '', count] of words
+        .filter((word) => word !== '--yes')
+        .map((word) => word.split('=')))
         await deploy(service, { replicas: Number(count) });
     } else if (flag === '--label-add') {
       const [key = '', label = ''] = value.split('=');
