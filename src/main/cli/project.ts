@@ -329,6 +329,7 @@ export class StackList {
       ...(isPreview && { preview: stack }),
       around: {
         ...around,
+        ...(isPreview && { isPreview }),
         ...(replacesDotEnv && { envFiles: around.envFiles ?? [] }),
         environment: { ...around.environment, COMPOSE_PROJECT_NAME: exampleOf(stack) },
         listed: { foreignEnvFiles },

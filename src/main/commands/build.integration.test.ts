@@ -24,6 +24,7 @@ import { withCluster } from '../cli/connection.ts';
 import { builtSpecs } from '../cli/images/stack-images.ts';
 import { configOf, digestOf } from '../cli/images/testing/archives.ts';
 import { FakeDocker, REGISTRY_DIGEST } from '../cli/images/testing/fake-docker.ts';
+import { withBuiltImages } from '../cli/images/with-built-images.ts';
 import { desiredStack } from '../cli/stack-files.ts';
 import { FakeTerminal, openControlSocket } from '../cli/testing/control-socket.ts';
 import { implement } from '../cluster/rpc/service.ts';
@@ -245,6 +246,44 @@ test('a service that names the image of a build runs that build', async (t) => {
   const [web = '', ...rest] = await images();
   assert.match(web, /^127\.0\.0\.1:7949\/shop\/web:latest@/);
   assert.deepEqual([rest, docker.takeCalls(/^build /).length], [[web, 'app:1'], 1]);
+});
+
+test('[PRV26] a preview builds under its own names, which its services and builds follow', async (t) => {
+  const { docker, socket, run, write } = await setUp(t);
+  const file = write(`
+x-skein: { stacks: { shop: {}, shop-pr-*: {} } }
+services:
+  web: { build: { dockerfile_inline: FROM registry.test/base }, image: registry.test/web }
+  tool: { build: { target: tool, additional_contexts: ["lib=docker-image://registry.test/base"] } }
+  base: { build: ., image: registry.test/base }
+  job: { image: "registry.test/web:latest" }
+  old: { image: "registry.test/web:1" }`);
+  await run('build', '-c', file, '--stack=shop-pr-1', '--push');
+  const calls = docker.takeCalls(/^(?:build|push|tag) /).join('\n');
+  assert.doesNotMatch(calls, /^(?:push|tag) .*registry|--tag=registry/m);
+  const base = 'docker-image://shop-pr-1-base:latest';
+  assert.match(calls, new RegExp(`--tag=shop-pr-1-web:.*=registry.test/base:latest=${base}`));
+  assert.match(calls, new RegExp(`--tag=shop-pr-1-tool:.*=lib=${base}`));
+
+  const terminal = new FakeTerminal();
+  const files = { 'compose-file': [file], profile: [], strict: false };
+  for (const flags of [{}, { push: true }]) {
+    const specs = await withCluster(socket.path, async (cluster) =>
+      withBuiltImages(
+        cluster,
+        await desiredStack('shop-pr-1', { ...files, ...flags }, terminal, {
+          cluster: () => assert.fail(),
+          fetch: 'needed',
+        }),
+        { terminal, flags, isQuiet: true },
+      ),
+    );
+    assert.deepEqual(specs.map((spec) => containerOf(spec).image.replace(/@.*/, '')).toSorted(), [
+      ...['base', 'tool', 'web', 'web'].map((key) => `127.0.0.1:7949/shop-pr-1/${key}:latest`),
+      'registry.test/web:1',
+    ]);
+    assert.deepEqual(docker.takeCalls(/--tag=registry|^push .*registry/), []);
+  }
 });
 
 test('--no-build uses the last build, or keeps the deployed image', async (t) => {

@@ -1,4 +1,5 @@
 /** How the image of a Compose service is built. */
+import { imageComponent } from '../spec/image-names.ts';
 import type { LocalProject } from './outside.ts';
 
 /** `OS/ARCHITECTURE[/VARIANT]`. */
@@ -6,6 +7,10 @@ export const PLATFORM = /^[a-z]+\/\w+(?:\/[\w.]+)?$/;
 
 /** Begins a context that is an image. */
 export const IMAGE_CONTEXT = 'docker-image://';
+
+/** The local name of a build without `image`, as with Docker Compose. */
+export const defaultImage = (stack: string, key: string): string =>
+  `${imageComponent(stack)}-${imageComponent(key)}`;
 
 export type BuildSecret = { readonly id: string } & (
   | { readonly file: string }
@@ -43,6 +48,8 @@ export type Build = {
   /** The image's name in the local Docker Engine: `image`, or `shop-web:latest` as with Docker Compose. */
   readonly image: string;
   readonly hasImageKey: boolean;
+  /** In a preview: the file's `image`, which this build stands in for. */
+  readonly replaces?: string;
   /** Set if it is built only when no registry has `image`, with the warnings to print then. */
   readonly unlessPulled?: { readonly notes: readonly string[] };
   /** Such as `linux/arm64`. Empty if the nodes decide. */

@@ -27,6 +27,8 @@ export type FileContext = {
   readonly envFiles?: readonly string[];
   /** For files with `x-skein.variables: cluster`, which are otherwise refused. With `ignored` they read `.env`. */
   readonly stored?: StoredVariables | 'ignored';
+  /** The stack is listed only by a pattern, so its builds get names of their own. */
+  readonly isPreview?: boolean;
   /** Set if `x-skein.stacks` has chosen the files. Files with that key are otherwise refused. */
   readonly listed?: {
     /** The absolute paths of the env files that belong to other stacks, which may include `.env`. */

@@ -72,18 +72,39 @@ export function imagesRead(
   return images;
 }
 
+/** The names by which other builds may read a build's image. */
+export const namesOf = ({ image, replaces }: Build): readonly string[] =>
+  (replaces ? [image, replaces] : [image]).map((name) => canonicalImage(name));
+
 /** Those of `builds` whose images this build reads. A build may start from an earlier image of its own name. */
-export function basesOf({ image, recipe }: Build, builds: readonly Build[]): readonly Build[] {
+export function basesOf(build: Build, builds: readonly Build[]): readonly Build[] {
+  const { image, recipe } = build;
   const read = new Set(
     imagesRead(dockerfileOf(recipe), recipe).map((each) => canonicalImage(each)),
   );
-  read.delete(canonicalImage(image));
+  for (const name of namesOf(build)) read.delete(name);
+  const contexts = imagesRead('', recipe).map((each) => canonicalImage(each));
   // Stages of one Dockerfile cannot be told apart here, so services that share it follow only `depends_on`.
   const isEarlierOrOther = (other: Build, at: number): boolean =>
     dockerfileOf(other.recipe) !== dockerfileOf(recipe) ||
-    recipe.additionalContexts.some((each) => each.endsWith(IMAGE_CONTEXT + other.image)) ||
+    namesOf(other).some((name) => contexts.includes(name)) ||
     at < builds.findIndex((each) => each.image === image);
   return builds.filter(
-    (other, at) => read.has(canonicalImage(other.image)) && isEarlierOrOther(other, at),
+    (other, at) => namesOf(other).some((name) => read.has(name)) && isEarlierOrOther(other, at),
   );
+}
+
+/** Makes a preview's recipe read the preview's own bases. A named context also replaces the image of a `FROM`. */
+export function withOwnBases(recipe: Recipe, bases: readonly Build[]): Recipe {
+  const own = new Map(
+    bases.flatMap(({ replaces, image }) =>
+      replaces ? [[canonicalImage(replaces), IMAGE_CONTEXT + image] as const] : [],
+    ),
+  );
+  const written = recipe.additionalContexts.map(pairOf).map(([name, value]) => {
+    const isImage = value.startsWith(IMAGE_CONTEXT);
+    const base = isImage ? own.get(canonicalImage(value.slice(IMAGE_CONTEXT.length))) : undefined;
+    return [name, base ?? value] as const;
+  });
+  return { ...recipe, additionalContexts: [...own, ...written].map((pair) => pair.join('=')) };
 }

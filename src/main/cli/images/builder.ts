@@ -8,7 +8,7 @@ import { parseImageReference } from '../../../shared/model/images/image-referenc
 import { canonicalImage } from '../../../shared/spec/image-names.ts';
 import type { Build, Recipe } from '../../../shared/stack/build.ts';
 import { CommandError } from '../command-error.ts';
-import { basesOf, dockerfileOf, imagesRead, pairOf } from './base-images.ts';
+import { basesOf, dockerfileOf, imagesRead, namesOf, pairOf, withOwnBases } from './base-images.ts';
 import { contextWarning } from './context-warning.ts';
 import { copiedKeys } from './copied-keys.ts';
 import {
@@ -126,7 +126,7 @@ export class Builder {
       [...this.#withBases(builds)]
         .flatMap(({ recipe }) => imagesRead(dockerfileOf(recipe), recipe))
         .map((image) => canonicalImage(image)),
-    ).difference(new Set(this.#builds.map(({ image }) => canonicalImage(image))));
+    ).difference(new Set(this.#builds.flatMap(namesOf)));
     if (read.size === 0) return;
     await explained('pull the base images', async () => {
       const listed = await docker.output(['images', '--format={{.Repository}}:{{.Tag}}']);
@@ -222,7 +222,7 @@ export class Builder {
     if (!this.#options.isQuiet) this.#options.terminal.err(`Building ${build.key}${target}\n`);
     this.#options.terminal.err(contextWarning(recipe));
     const image = await withEmulationAdvice(this.docker, platforms, () =>
-      this.#run(recipe, tag, platforms, bases.length > 0),
+      this.#run(withOwnBases(recipe, bases), tag, platforms, bases.length > 0),
     );
     if (platforms.length === 1 && !isFor(image, platforms[0])) {
       throw new DockerError(

@@ -7,6 +7,7 @@ import {
   type Build,
   type BuildScope,
   type BuildSecret,
+  defaultImage,
   IMAGE_CONTEXT,
   PLATFORM,
   type Recipe,
@@ -76,6 +77,8 @@ const KNOWN = [...Object.keys(BUILD.parts), 'secrets', ...IGNORED];
 type Reading = {
   readonly stack: string;
   readonly scope: BuildScope | undefined;
+  /** As `withPreviewImages` returns it. */
+  readonly replaced: ReadonlyMap<string, string>;
   readonly outside: Outside;
   readonly diagnostics: Diagnostics;
 };
@@ -96,7 +99,9 @@ export function takeBuilds(
     if (entry === undefined || entry.value.kind === 'nothing') return service;
     if (reading.scope === undefined) return service;
     const isForced = reading.scope === 'all' || textOf(service, 'pull_policy') === 'build';
-    const isOptional = image !== undefined && !isForced;
+    const replaces = reading.replaced.get(key);
+    const hasImageKey = image !== undefined && replaces === undefined;
+    const isOptional = hasImageKey && !isForced;
     const diagnostics = isOptional ? new Diagnostics() : reading.diagnostics;
     const read = new BuildReader(file, entry, { ...reading, diagnostics }).read();
     if (isOptional && diagnostics.problems.length > 0) return service;
@@ -107,7 +112,8 @@ export function takeBuilds(
       service: scopedName(reading.stack, key),
       repository: `${imageComponent(reading.stack)}/${imageComponent(key)}`,
       image: withTag(local),
-      hasImageKey: image !== undefined,
+      hasImageKey,
+      ...(replaces !== undefined && { replaces }),
       ...(platform !== undefined && { platform }),
       ...(isOptional && { unlessPulled: { notes: problemLines(diagnostics.notes) } }),
       ...read,
@@ -159,7 +165,7 @@ export const buildParts = (file: Tree): Tree =>
   );
 
 const localImage = (stack: string, key: string, service: Tree): string =>
-  textOf(service, 'image') ?? `${imageComponent(stack)}-${imageComponent(key)}`;
+  textOf(service, 'image') ?? defaultImage(stack, key);
 
 const sourceOf = (item: Tree): string | undefined => wordOf(item) ?? textOf(item, 'source');
 

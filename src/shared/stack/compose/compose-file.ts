@@ -17,6 +17,7 @@ import { asDockerWrites } from './docker-form.ts';
 import { Files } from './project/files.ts';
 import { lowered } from './lowering.ts';
 import { nameInCluster, networkName } from './objects.ts';
+import { withPreviewImages } from './preview-images.ts';
 import { activeProfiles, profilesOf, withProfiles } from './project/profiles.ts';
 import { Project, type ProjectOptions, type Source } from './project/project.ts';
 import { PROJECT_NAME, projectName } from './project/project-name.ts';
@@ -56,6 +57,7 @@ type Loaded = {
   readonly project: Project;
   readonly diagnostics: Diagnostics;
   readonly scope: BuildScope | undefined;
+  readonly replaced: ReadonlyMap<string, string>;
 };
 
 /** @throws ConfigError for a file that is not YAML or exceeds a limit; other errors are in `diagnostics` */
@@ -92,7 +94,7 @@ export function loadComposeFiles(
   for (const error of errorsIn(active)) problems.push(error);
   if (hasVariablesKey && [...problems, ...profileErrors(merged)].some(isNotFetched))
     outside.needStored();
-  const tree = keepsVariables
+  const read = keepsVariables
     ? active
     : withEach(active, 'services', (service, name) =>
         withVariableFiles(service, outside, {
@@ -100,8 +102,12 @@ export function loadComposeFiles(
           included: project.variablesOf('services', name),
         }),
       );
+  const images =
+    around.isPreview === true
+      ? withPreviewImages(read, stack)
+      : { tree: read, replaced: new Map<string, string>() };
   const scope = options.builds;
-  return { tree, active, inactiveProfiles, path, stack, outside, project, diagnostics, scope };
+  return { ...images, active, inactiveProfiles, path, stack, outside, project, diagnostics, scope };
 }
 
 const isNotFetched = ({ text }: Problem): boolean => text === NOT_FETCHED;
@@ -143,19 +149,10 @@ export function readBuilds(
 }
 
 /** @throws ConfigError with everything that is wrong */
-export function stackOf({
-  tree: merged,
-  active,
-  inactiveProfiles,
-  path,
-  stack,
-  outside,
-  project,
-  diagnostics,
-  scope,
-}: Loaded): DesiredCluster {
+export function stackOf(loaded: Loaded): DesiredCluster {
+  const { active, inactiveProfiles, path, stack, outside, project, diagnostics } = loaded;
   const { problems, notes } = diagnostics;
-  const tree = withIncludedPayloads(merged, outside, project);
+  const tree = withIncludedPayloads(loaded.tree, outside, project);
   const nameProblem = stackNameProblem(stack);
   if (nameProblem !== undefined) {
     const { place } = entriesOf(tree).get('name') ?? tree;
@@ -164,7 +161,7 @@ export function stackOf({
   problems.push(...servicesProblems(tree));
   for (const note of typographyIn(tree)) notes.push(note);
   const context = contextIn(tree, diagnostics);
-  const { rest, builds } = takeBuilds(tree, { stack, scope, outside, diagnostics });
+  const { rest, builds } = takeBuilds(tree, loaded);
   const cluster = lowered(rest, stack, diagnostics, outside.budget);
   const stackPolicy = stackPolicyIn(tree, cluster, diagnostics);
   const byName = new Map(
