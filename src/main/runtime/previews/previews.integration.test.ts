@@ -118,6 +118,12 @@ async function answersOf(channel: Channel, request: object, preview: string | un
   return answers;
 }
 
+const logging = (each: ServiceSpec, options: Record<string, string>): ServiceSpec =>
+  ServiceSpec.create({
+    ...each,
+    task: { ...each.task, logDriver: { name: 'json-file', options } },
+  });
+
 test('previews', async (t) => {
   await using directory = await mkdtempDisposable(join(tmpdir(), 'skein-previews-'));
   const nodes = new Nodes(directory.path, STEADY_LEADER);
@@ -334,6 +340,9 @@ test('previews', async (t) => {
       [mounting(MountType.BIND, '/srv'), /bind mount \/srv\. .*"volumes: !override/],
       [mounting(MountType.VOLUME, `${stack}_kept`), /external volume/],
       [withContainer(spec, { capabilityAdd: ['CAP_NET_ADMIN'] }), /"cap_add: !reset \[\]"/],
+      ...[{ 'max-size': '11m' }, { 'max-size': '-1' }, { 'max-file': '4' }].map(
+        (options) => [logging(spec, options), /"logging: !reset null"/] as const,
+      ),
       [
         withContainer(spec, { secrets: containerOf(stored('shop_web').spec).secrets }),
         /the secret shop_key/,
@@ -361,6 +370,11 @@ test('previews', async (t) => {
         DENIED,
       );
     }
+    const hardened = logging(
+      withContainer(spec, { capabilityDrop: ['ALL'], capabilityAdd: ['CAP_CHOWN', 'setuid'] }),
+      { 'max-size': '10m', 'max-file': '3' },
+    );
+    await key.tokens.GetSpecApproval({ spec: hardened }, inPreview(stack));
     const elsewhere = routed(spec, `api--${stack}.other.test`);
     await assert.rejects(
       key.control.CreateService({ spec: elsewhere }, inPreview(stack)),

@@ -9,13 +9,14 @@ import { hostAccessOf } from '../tasks/host-access.ts';
 export const REFUSABLE = ['privileged', 'devices'] as const;
 export type Refusable = (typeof REFUSABLE)[number];
 
-/** Docker's default capabilities, and two that only affect scheduling and paging. */
-const ORDINARY_CAPABILITIES: ReadonlySet<string> = new Set(
-  (
-    'AUDIT_WRITE CHOWN DAC_OVERRIDE FOWNER FSETID KILL MKNOD NET_BIND_SERVICE NET_RAW SETFCAP SETGID ' +
-    'SETPCAP SETUID SYS_CHROOT IPC_LOCK SYS_NICE'
-  ).split(' '),
-);
+/** Whether Docker gives a container this capability unless it is dropped. */
+export const isDefaultCapability = (name: string): boolean =>
+  /^(?:CAP_)?(?:AUDIT_WRITE|CHOWN|DAC_OVERRIDE|FOWNER|FSETID|KILL|MKNOD|NET_BIND_SERVICE|NET_RAW|SETFCAP|SETGID|SETPCAP|SETUID|SYS_CHROOT)$/i.test(
+    name,
+  );
+
+/** These only affect scheduling and paging. */
+const TUNING_CAPABILITY = /^(?:CAP_)?(?:IPC_LOCK|SYS_NICE)$/i;
 
 /** The first of a container's settings that falls under each refusal, as Compose writes it. */
 export function refusableIn(container: ContainerSpec): Record<Refusable, string | undefined> {
@@ -24,7 +25,7 @@ export function refusableIn(container: ContainerSpec): Record<Refusable, string 
   if (privileged !== '') return { privileged: 'privileged', devices: 'privileged' };
   const { seccomp, apparmor, selinuxContext: selinux } = container.privileges ?? {};
   const capability = container.capabilityAdd.find(
-    (name) => !ORDINARY_CAPABILITIES.has(name.toUpperCase().replace(/^CAP_/, '')),
+    (name) => !isDefaultCapability(name) && !TUNING_CAPABILITY.test(name),
   );
   const { disable = false, user = '', role = '', type = '', level = '' } = selinux ?? {};
   const settings: readonly (readonly [isUsed: boolean, name: string])[] = [

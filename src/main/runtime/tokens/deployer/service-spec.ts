@@ -5,6 +5,9 @@
 import { isSocketMount, labelledSocketMode } from '../../../../shared/model/tasks/docker-socket.ts';
 import type { ReferenceKind } from '../../../../shared/model/services/spec-references.ts';
 import { isLocalVolume } from '../../../../shared/model/data/volumes.ts';
+import { isDefaultCapability } from '../../../../shared/model/placement/host-refusals.ts';
+import { LOG_ROTATION } from '../../../../shared/model/tasks/log-rotation.ts';
+import { parseBytes } from '../../../../shared/model/quantities.ts';
 import { declaringStackOf } from '../../../../shared/stack/labels.ts';
 import type { ContainerSpec, ServiceSpec, TaskSpec } from '../../../../shared/wire/gen/specs.ts';
 import {
@@ -123,6 +126,12 @@ const ULIMITS = new Set(['core', 'memlock', 'nofile', 'nproc', 'stack']);
 /** The others send from the host's network. */
 const LOG_DRIVERS = new Set(['', 'json-file', 'local', 'none']);
 
+function isWithinRotation([key, value]: readonly [string, string]): boolean {
+  if (key !== 'max-size' && key !== 'max-file') return value === '';
+  const amount = parseBytes(value) ?? 0;
+  return value === '' || (amount > 0 && amount <= (parseBytes(LOG_ROTATION[key]) ?? 0));
+}
+
 const container = fields<ContainerSpec>({
   image: (image, { own }) => unlessAllowed(own.mayRun(image), `the image ${image}`),
   labels: containerLabelFindings,
@@ -141,7 +150,9 @@ const container = fields<ContainerSpec>({
   ),
   capabilityAdd: fixedBy(
     'cap_add: !reset []',
-    each((name, { spec }) => hostAccess(`the capability ${name}`, undefined, spec)),
+    each((name, { spec }) =>
+      isDefaultCapability(name) ? [] : hostAccess(`the capability ${name}`, undefined, spec),
+    ),
   ),
   isolation: adminOnly('an isolation mode'),
   oomScoreAdj: (score) => unlessAllowed(score >= 0, 'a negative oom_score_adj', score),
@@ -190,7 +201,8 @@ const task = fields<TaskSpec>({
   }),
   logDriver: fixedBy('logging: !reset null', (driver) =>
     unlessAllowed(
-      LOG_DRIVERS.has(driver?.name ?? '') && isUnset(driver?.options),
+      LOG_DRIVERS.has(driver?.name ?? '') &&
+        Object.entries(driver?.options ?? {}).every(isWithinRotation),
       'a log driver or its options',
       driver,
     ),

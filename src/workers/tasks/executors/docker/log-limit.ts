@@ -6,9 +6,10 @@
 import type Docker from 'dockerode';
 import { SilenceError, within } from '../../../../shared/kit/async-streams.ts';
 import { call } from '../../../../shared/host/docker/calls.ts';
+import { LOG_ROTATION } from '../../../../shared/model/tasks/log-rotation.ts';
 import type { EngineEvents } from './events.ts';
 
-const BOUNDED = { Type: 'json-file', Config: { 'max-size': '10m', 'max-file': '3' } } as const;
+const BOUNDED = { Type: 'json-file', Config: LOG_ROTATION } as const;
 
 /** How long other containers wait for the first one, before they find out for themselves. */
 const FIRST_MS = 5000;
