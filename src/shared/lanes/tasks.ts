@@ -76,6 +76,8 @@ export type ControllerCalls = AccessCalls & {
   volumes(request: VolumeRequest): NodeStorage;
   /** Takes a `skein.v1.PullImageRequest`. Returns why the engine lacks the image; empty if it has it. */
   pull(request: Uint8Array): string;
+  /** Says whether a disk of the node is full. If so, it returns when the thread's previews have been killed. */
+  diskFull(isFull: boolean): void;
   /** Replaces the fences of the thread's containers. */
   fence(list: readonly VolumeFence[]): readonly FenceFailure[];
 };

@@ -34,6 +34,8 @@ export type RecordedTask = {
   readonly stack: string;
   readonly place: TaskPlace;
   readonly storesLogs: boolean;
+  /** Its lost lines are no problem of the node. */
+  readonly isPreview?: boolean;
   readonly hasEnded: boolean;
 };
 

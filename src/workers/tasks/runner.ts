@@ -5,6 +5,8 @@
 import type { OpenTask } from '../../shared/lanes/mesh.ts';
 import { hasComposeDefaults } from '../../shared/model/compose-defaults.ts';
 import { isLoopback } from '../../shared/model/nodes/engines.ts';
+import { isPreviewTask } from '../../shared/model/tasks/preview-tasks.ts';
+import { CAUSE_WORDS } from '../../shared/model/tasks/task-cause.ts';
 import type { Task } from '../../shared/wire/gen/objects.ts';
 import { TaskState, type TaskStatus } from '../../shared/wire/gen/types.ts';
 import { NOTHING_ATTACHED, type Attached, type Operation, type Outcome } from './core/decide.ts';
@@ -25,12 +27,14 @@ export type RunnerHost = {
   /** Called when the task can accept connections from the cluster. */
   readonly open: (task: OpenTask) => void;
   readonly forget: (taskId: string) => void;
+  readonly isDiskFull: () => boolean;
   /** Whether this node starts a task again that has ended with its host. */
   readonly mayResume: (taskId: string) => Promise<boolean>;
   /** Runs after a task has stopped, before its resources are removed. */
   readonly beforeRemoval?: ((taskId: string) => Promise<void>) | undefined;
 };
 
+const DISK_FULL = `${CAUSE_WORDS.diskFull}; free some space, or remove the preview with "skein stack rm --volumes"`;
 const DONE: Outcome = { kind: 'done' };
 /**
  * The outcome after a task was restarted in place. It reports the new process and ports, and retries the interrupted
@@ -45,6 +49,7 @@ export class TaskRunner {
   readonly #host: RunnerHost;
   readonly #machine: TaskMachine;
   readonly #servesWhileStarting: boolean;
+  #isPreview: boolean;
   #cancellation: Cancellation | undefined;
   /** The assignment that the controller has yet to receive. */
   #assigned: Task | undefined;
@@ -56,6 +61,7 @@ export class TaskRunner {
     this.controller = controller;
     this.#machine = machine;
     this.#servesWhileStarting = hasComposeDefaults(task.serviceAnnotations);
+    this.#isPreview = isPreviewTask(task);
   }
 
   get status(): TaskStatus {
@@ -72,6 +78,7 @@ export class TaskRunner {
 
   assign(task: Task, digest: number): void {
     this.#assigned = task;
+    this.#isPreview = isPreviewTask(task);
     this.#obey(this.#machine.assign(digest, task.desiredState));
   }
 
@@ -93,6 +100,15 @@ export class TaskRunner {
     } catch (error) {
       this.#warn('cannot read the ports of a task', error);
     }
+  }
+
+  /** Call while a disk is full. It kills a preview's container, which would keep writing during a grace period. */
+  async yieldDisk(): Promise<void> {
+    if (!this.#isPreview) return;
+    this.#cancellation?.cancel();
+    const { state } = this.status;
+    if (state === TaskState.STARTING || state === TaskState.RUNNING)
+      await this.controller.terminate();
   }
 
   /** Call when the thread stops. The task keeps running. */
@@ -157,6 +173,11 @@ export class TaskRunner {
   }
 
   #perform(operation: Operation): void {
+    // Its end is not reported yet, or a replacement would fill the disk of the next node (PRV28).
+    if (this.#isPreview && operation !== 'shutdown' && this.#host.isDiskFull()) {
+      this.#finish({ kind: 'temporary', text: DISK_FULL });
+      return;
+    }
     if (operation === 'wait') void this.#reportPorts();
     const cancellation = new Cancellation();
     this.#cancellation = cancellation;

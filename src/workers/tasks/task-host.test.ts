@@ -20,7 +20,12 @@ import { NodeDescription, TaskState, TaskStatus } from '../../shared/wire/gen/ty
 import type { Init } from '../../shared/wire/runtime.ts';
 import { Agenda } from '../../shared/kit/agenda.ts';
 import { TaskHost } from './task-host.ts';
-import { FatalError, TemporaryError, InterruptedError } from '../../shared/host/tasks/errors.ts';
+import {
+  CancelledError,
+  FatalError,
+  TemporaryError,
+  InterruptedError,
+} from '../../shared/host/tasks/errors.ts';
 import type { LogOptions, LogRecord } from '../../shared/host/tasks/output.ts';
 import type { Controller, Executor } from './executors/executor.ts';
 import { simulatedExecutor } from './executors/simulated/executor.ts';
@@ -165,6 +170,54 @@ test("[VIP15] a launched task with Compose's defaults reports its ports while it
   await turn();
   const last = opened().findLast(({ taskId }) => taskId === 'compose');
   assert.deepEqual(last, { ...ids, ports, address: undefined });
+});
+
+test('[PRV28] a full disk kills only previews, and holds them until there is room', async () => {
+  const killed: string[] = [];
+  const exits = Promise.withResolvers<void>();
+  const { lane, executor, handle, advance } = engineWith();
+  const controllerOf = executor.controller;
+  Object.assign(executor, {
+    controller: (...[task, dependencies]: Parameters<Executor['controller']>) =>
+      Object.assign(controllerOf(task, dependencies), {
+        terminate: async () => void killed.push(task.id),
+        ...(task.id === 'preview' && {
+          wait: (cancellation) =>
+            new Promise((_, reject) => {
+              cancellation.onCancel(() => reject(new CancelledError()));
+              void exits.promise.then(() => reject(new FatalError('killed')));
+            }),
+        }),
+      } satisfies Partial<Controller>),
+  });
+  const annotations = { labels: { 'com.skein.preview': 'true' } };
+  const setFull = (id: number, request: boolean) =>
+    handle({ t: 'call', id, op: 'start', method: 'diskFull', request });
+  const states = () =>
+    Object.fromEntries(
+      lane.take('statuses').flatMap(({ ids, statuses }) =>
+        ids.map((id, at) => {
+          const { state, err } = TaskStatus.decode(statuses[at] ?? assert.fail());
+          return [id, [state, err.split(';')[0]]];
+        }),
+      ),
+    );
+  await handle(assign(taskOf('preview', { annotations }), taskOf('other')));
+  await setFull(1, true);
+  assert.deepEqual(killed, ['preview']);
+  exits.resolve();
+  await handle(assign(taskOf('next', { annotations }), taskOf('removed', { annotations })));
+  await handle(assign(taskOf('removed', { annotations, desiredState: S.SHUTDOWN })));
+  for (const ms of [1000, 60_000]) await advance(ms);
+  assert.deepEqual(states(), {
+    preview: [S.RUNNING, CAUSE_WORDS.diskFull],
+    next: [S.PREPARING, CAUSE_WORDS.diskFull],
+    removed: [S.SHUTDOWN, ''],
+    other: [S.RUNNING, ''],
+  });
+  await setFull(2, false);
+  await advance(1000);
+  assert.partialDeepStrictEqual(states(), { preview: [S.FAILED, 'killed'], next: [S.RUNNING, ''] });
 });
 
 test('[ENG1] a full lane holds statuses back, one for each task, and removals after them', async () => {

@@ -65,6 +65,7 @@ export class TaskHost {
   readonly #statuses = new Map<string, TaskStatus>();
   #removed: string[] = [];
   #sending: Promise<void> | undefined;
+  #isDiskFull = false;
 
   constructor(options: TaskHostOptions) {
     this.#options = options;
@@ -77,6 +78,7 @@ export class TaskHost {
       },
       open: (task) => void options.lane.send({ t: 'open', tasks: [task] }),
       forget: (taskId) => this.#forget(taskId),
+      isDiskFull: () => this.#isDiskFull,
       beforeRemoval: options.beforeRemoval,
       mayResume: (taskId) => this.#mayResume(taskId),
     };
@@ -92,6 +94,10 @@ export class TaskHost {
         }),
         pull: (request, { signal }) =>
           options.executor.pull?.(PullImageRequest.decode(request), signal) ?? '',
+        diskFull: async (isFull) => {
+          this.#isDiskFull = isFull;
+          if (isFull) await Promise.all(this.#runners.values().map((each) => each.yieldDisk()));
+        },
         fence: (list) => {
           assert(options.fences, 'fences require the docker executor');
           options.fences.set(list);

@@ -194,6 +194,13 @@ export class TaskThreads implements AsyncDisposable {
     return this.#caller(0).call('pull', PullImageRequest.encode(request), { signal });
   }
 
+  /** If a disk is full, it resolves when the previews have been killed. */
+  async setDiskFull(isFull: boolean): Promise<void> {
+    await Promise.all(
+      Array.from({ length: this.#threads }, (_, at) => this.#caller(at).call('diskFull', isFull)),
+    );
+  }
+
   /** Sends new or updated tasks, which must be stored already. Resolves when there is room. */
   async assign(tasks: readonly StoredTask[]): Promise<void> {
     for (const [index, list] of this.#byThread(tasks, (task) => task.id)) {

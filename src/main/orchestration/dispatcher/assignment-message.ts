@@ -15,6 +15,7 @@ import { withNodeSocket } from './socket-mounts.ts';
 import { withVolumesFrom } from '../leader/volumes/anonymous.ts';
 import { withRestartLabel } from '../leader/volumes/restarts.ts';
 import { withRegistryLogin } from '../../workloads/images/registries/stored.ts';
+import { withPreviewLimits } from '../../workloads/previews/assigned-task.ts';
 import type { View } from '../../cluster/store/view.ts';
 import { guardedTask } from '../../workloads/volumes/guard.ts';
 
@@ -123,7 +124,7 @@ export function assignmentsMessage(
     if (row === undefined) continue;
     const mounted = withNodeSocket(view, row, withGateLabel(view, row, guardedTask(view, row)));
     const continued = withRestartLabel(view, row, withVolumesFrom(view, row, mounted));
-    const changed = withRegistryLogin(view, row, continued);
+    const changed = withPreviewLimits(view, row, withRegistryLogin(view, row, continued));
     if (changed === undefined) writeChangeOf(TAG.task, () => row.write(writer), UPDATE);
     else writeChangeOf(TAG.task, () => Task.write(writer, changed), UPDATE);
   }

@@ -24,6 +24,8 @@ import { WorkerLeases } from '../../workloads/volumes/leases/node-leases.ts';
 import type { WorkerComponent, WorkerContext, WorkerOptions } from './worker/context.ts';
 import { WorkerExecution } from './worker/execution.ts';
 import { WorkerMonitoring } from './worker/monitoring.ts';
+import { PreviewDisk } from './worker/preview-disk.ts';
+import { Reserve } from '../../cluster/raft/log/reserve.ts';
 import { WorkerNetworking } from './worker/networking.ts';
 
 export class WorkerPart implements Component {
@@ -87,11 +89,18 @@ export class WorkerPart implements Component {
     // Before the proxy, so that it stops later and logs the last requests.
     await this.monitoring.start(executor, database);
     await this.networking.start(executor, database);
+    const previews = new PreviewDisk({
+      reserve: new Reserve(this.#directory, log),
+      taskOf: (id) => database.get(id),
+      setDiskFull: (isFull) => this.execution.controllers?.setDiskFull(isFull),
+      log,
+    });
+    await this.#components.start(previews);
     const controllers = await this.execution.start(
       executor && { ...executor, isRemoved },
       database,
     );
-    await this.monitoring.watchDisks();
+    await this.monitoring.watchDisks((isFull) => void previews.onRead(isFull));
     if (!isRemoved) await this.#startLinks();
     await this.#startAgent(storage, this.networking.mesh?.guard(controllers) ?? controllers);
     if (isRemoved) this.reboot?.cancel();

@@ -6,6 +6,7 @@ import { loggedTaskOf } from '../../../shared/client/logs/logged-task.ts';
 import { storesLogs } from '../../../shared/model/monitoring/log-store.ts';
 import { taskName } from '../../../shared/model/names.ts';
 import { hasEnded } from '../../../shared/model/states.ts';
+import { isPreviewTask } from '../../../shared/model/tasks/preview-tasks.ts';
 import { Task } from '../../../shared/wire/gen/objects.ts';
 import { TaskState, type TaskStatus } from '../../../shared/wire/gen/types.ts';
 import type { Telemetry } from './thread.ts';
@@ -67,6 +68,7 @@ export class AssignedTasks {
       hasEnded: hasEnded(status),
       place: this.#placeOf(task),
       storesLogs: storesLogs(task.serviceAnnotations.labels),
+      ...(isPreviewTask(task) && { isPreview: true }),
     };
   }
 

@@ -70,12 +70,14 @@ export class Disks {
     return this.low.map(diskPlugin);
   }
 
-  /** Reads the disks periodically, and calls `onChange` when `plugins` has changed. */
-  async watch(onChange: () => void): Promise<Disposable> {
+  /** Reads the disks periodically, calls `onRead` each time, and `onChange` when `plugins` has changed. */
+  async watch(onChange: () => void, onRead?: (plugins: Plugin[]) => void): Promise<Disposable> {
     await this.read();
+    onRead?.(this.plugins);
     let known = this.plugins;
     const check = async (): Promise<void> => {
       await this.read();
+      onRead?.(this.plugins);
       if (deepEqual(known, this.plugins)) return;
       known = this.plugins;
       onChange();

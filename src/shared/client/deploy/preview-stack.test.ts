@@ -11,7 +11,7 @@ test('[PRV24] a preview asks for what the manager stores, and says how that diff
   const { stack, notes } = previewOf(`
     x-skein: { backup: { to: s3, schedule: "0 3 * * *" } }
     services:
-      web: { image: web }
+      web: { image: web, cpu_shares: 512 }
       db: { image: db, mem_limit: 2g, mem_reservation: 1g, volumes: [data:/data] }
     volumes:
       data: { x-skein: { copies: 1 } }
@@ -21,6 +21,7 @@ test('[PRV24] a preview asks for what the manager stores, and says how that diff
   assert.deepEqual(notes, [
     'in a preview, each task of pr-1_web may use 1 GiB of memory. To change that, set deploy.resources.limits.memory',
     'in a preview, the reservations of pr-1_db are ignored',
+    'in a preview, the cpu_shares of pr-1_web are ignored',
     'a preview gets none of the backups and standby copies that the files ask for',
   ]);
 });

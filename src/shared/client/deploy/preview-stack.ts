@@ -1,5 +1,6 @@
 /** Makes the files of a preview ask only for what the manager gives it, and says what that changes (PRV24). */
 import { sizeText } from '../../kit/size-text.ts';
+import { hasCpuShares } from '../../model/tasks/cpu-shares.ts';
 import {
   memoryLimitOf,
   PREVIEW_MEMORY_BYTES,
@@ -17,6 +18,8 @@ function* notesOf(stack: DesiredStack): Iterable<string> {
     yield `in a preview, each task of ${unlimited} may use ${sizeText(PREVIEW_MEMORY_BYTES, 'spaced')} of memory. To change that, set deploy.resources.limits.memory`;
   const reserving = namesOf(({ task }) => task.resources?.reservations !== undefined);
   if (reserving !== '') yield `in a preview, the reservations of ${reserving} are ignored`;
+  const weighted = namesOf(hasCpuShares);
+  if (weighted !== '') yield `in a preview, the cpu_shares of ${weighted} are ignored`;
   if (
     [stackPolicy, ...volumeProtections].some(
       (each) => each?.settings?.backup ?? each?.settings?.copies,

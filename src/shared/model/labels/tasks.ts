@@ -19,6 +19,10 @@ export const TASKS = {
     meaning:
       'Old tasks served while it started. It got no [early checks](../reference/health-check-rules.md#early-checks), unless the value is `passed`',
   }),
+  preview: label('com.skein.preview', ['task', 'container'], {
+    meaning:
+      'It belongs to a preview, and [yields to other stacks](../reference/stack-rules.md#how-a-preview-yields-to-other-stacks). Only its node gets this label',
+  }),
   exitedWaiting: label('com.skein.exited-waiting', ['task'], {
     meaning: 'It exited while a service that it may need was starting, which fails no update',
   }),

@@ -12,7 +12,7 @@ export type TaskCondition =
   /** Not running yet. A task with a health check runs once it is healthy. */
   | 'starting'
   | 'serving'
-  /** Runs, but cannot answer: its container is paused. The short pauses of volume copies are never reported. */
+  /** Runs, but cannot answer: its container is paused, or a full disk holds it. The short pauses of volume copies are never reported. */
   | 'impaired'
   /** Its node, or the node's Docker Engine, is down. */
   | 'unknown'

@@ -113,6 +113,19 @@ test('[LST13] a truncation while the store was stopped is marked', async (t) => 
   await gains(marker('gone'), 'next');
 });
 
+test("[PRV30] the loss of a preview's lines is no problem of the node", async () => {
+  const losses: string[] = [];
+  await using bench = new StoreBench({
+    sourceOf: () => () => Promise.reject(new Error('I/O error')),
+    onLoss: (_, cause) => void losses.push(cause),
+  });
+  bench.store.put({ ...TASK, isPreview: true });
+  await until('a search reports the loss', 30_000, async () =>
+    (await bench.search()).notes.join().includes('cannot read the log of web.1'),
+  );
+  assert.deepEqual(losses, []);
+});
+
 test('[LST13] a log whose reads keep failing is reported', async () => {
   const lost = Promise.withResolvers<string>();
   await using bench = new StoreBench({

@@ -71,7 +71,9 @@ export class LogStore {
         files: this.#files,
         keepMs: () => this.#keepMs,
         onLine: (line) => this.searches.offer(line, 'tasks'),
-        onLoss: (cause) => this.#options.onLoss?.(serviceName, cause),
+        onLoss: (cause) => {
+          if (task.isPreview !== true) this.#options.onLoss?.(serviceName, cause);
+        },
         nowMs,
         warn,
       },

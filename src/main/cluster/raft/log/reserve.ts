@@ -1,4 +1,4 @@
-/** Disk space that is set aside for the raft log: a file that is deleted when the disk is full (NODE41). */
+/** Disk space that is set aside for a node's own writes: a file that is deleted when the disk is full (NODE41, PRV29). */
 import { rm, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ifExists } from '../../../../shared/host/files.ts';
@@ -27,7 +27,7 @@ export class Reserve {
   /** Creates the file in the background, as soon as that leaves at least as much space free. */
   start(): void {
     this.#filling = this.#fill().catch((error: unknown) => {
-      this.#log.warn({ error, file: this.#path }, 'cannot reserve disk space for the raft log');
+      this.#log.warn({ error, file: this.#path }, 'cannot reserve disk space');
     });
   }
 
@@ -41,7 +41,7 @@ export class Reserve {
     if (hasRoom(this.#directory, START_BYTES)) return true;
     if ((await ifExists(stat(this.#path))) === undefined) return false;
     await rm(this.#path);
-    this.#log.warn({ file: this.#path }, "the disk is full; using the raft log's reserved space");
+    this.#log.warn({ file: this.#path }, 'the disk is full; using the reserved space');
     return hasRoom(this.#directory, START_BYTES);
   }
 

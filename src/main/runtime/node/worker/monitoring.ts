@@ -1,5 +1,6 @@
 /** Starts the components that record a worker's logs, resource usage, disks and killed processes. */
 import { LOG_STORE } from '../../../../shared/model/monitoring/log-store.ts';
+import { hasFullDisk } from '../../../../shared/model/nodes/disk-space.ts';
 import type { ExecutorChoice } from '../../../../shared/lanes/tasks.ts';
 import type { TaskDatabase } from '../../../orchestration/agent/task-database.ts';
 import {
@@ -39,8 +40,11 @@ export class WorkerMonitoring {
     else if (executor.kind !== 'simulated') await this.#startRecords(executor, database);
   }
 
-  async watchDisks(): Promise<void> {
-    const watch = await this.disks?.watch(() => this.#options.agent()?.refresh());
+  async watchDisks(onRead: (isFull: boolean) => void): Promise<void> {
+    const watch = await this.disks?.watch(
+      () => this.#options.agent()?.refresh(),
+      (plugins) => onRead(hasFullDisk(plugins)),
+    );
     await this.#options.components.start({
       name: 'disk watch',
       stop: () => watch?.[Symbol.dispose](),
