@@ -204,7 +204,7 @@ export class Outside {
     if (this.#among(name, this.#around.listed?.foreignEnvFiles) !== undefined) {
       return (
         `it is not this stack's env_file ${FOREIGN_FILE}, so it may have another stack's passwords; ` +
-        "name the stack's own file instead, or use stored variables"
+        `name the stack's own file instead, as with "env_file: !override [FILE]" for a service, or use stored variables`
       );
     }
     const files = this.#around.listed?.foreignFiles;
