@@ -173,8 +173,6 @@ function marksOf(store: Store, docker: MarkingDocker, role: Role) {
 
 /** The commands that may fail for a reason of their own, and their errors. */
 const REFUSALS: Partial<Record<Step['command'], RegExp>> = {
-  push: /preview/,
-  publish: /preview/,
   prebuilt: /there is no local image/,
   rollback: /it has no releases/,
   promote: /release not found/,
