@@ -27,10 +27,10 @@ export type Review = (found: readonly Consequence[]) => void | Promise<void>;
 /** For a program, which cannot be asked. */
 export const reviewBy =
   (options: CheckOptions): Review =>
-  (found) => {
-    options.onWarnings?.(warningsAmong(found));
+  (results) => {
+    options.onWarnings?.(warningsAmong(results));
     requireConsent(
-      found.filter(({ dangerous }) => dangerous),
+      results.filter(({ dangerous }) => dangerous),
       options,
     );
   };

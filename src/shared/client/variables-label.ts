@@ -48,7 +48,7 @@ export const variablesOf = ({
     }),
   );
 
-export function withRecord(
+function withRecord(
   spec: ServiceSpec,
   variables: ServiceVariables | undefined,
   sources: readonly SharedSource[] = [],
@@ -64,6 +64,14 @@ export function withRecord(
       if (keys.has(name) || words.has(`set:${name}`)) words.add(fromWord(source, name));
   const text = [...words].slice(0, WORDS_MAX).toSorted().join(' ');
   return withServiceLabel(spec, VARIABLES_LABEL, text || undefined);
+}
+
+/** Returns a function that gives a spec of this stack its record. */
+export function recorderOf(
+  stack: Parameters<typeof variablesOf>[0] & { readonly sharedSources?: readonly SharedSource[] },
+): (spec: ServiceSpec) => ServiceSpec {
+  const variables = variablesOf(stack);
+  return (spec) => withRecord(spec, variables.get(spec.annotations.name), stack.sharedSources);
 }
 
 /** Another record alone is no change: an update would run a job again, and replace the rollback target. */

@@ -47,8 +47,7 @@ export function* emptied(
   before: ServiceSpec,
   after: ServiceSpec,
   unset: readonly UnsetValue[],
-  payloadOf: PayloadFinder,
-  isDeleted: (variable: string) => boolean,
+  { payloadOf, isDeleted }: { payloadOf: PayloadFinder; isDeleted: (variable: string) => boolean },
 ): Generator<Finding, readonly string[]> {
   const { name } = after.annotations;
   const [old, now] = [environmentOf(before), environmentOf(after)];

@@ -60,7 +60,7 @@ export function* fileDangers(draft: Draft, objects: PlannedObjects): Iterable<Fi
     const unset = [name, ''].flatMap((key) => unsetOf.get(key) ?? []);
     const isDeleted = isDeletedIn(before ? recordOf([before]) : ofStack, desired.sharedSources);
     const reported =
-      before && after ? yield* emptied(before, after, unset, payloadOf, isDeleted) : [];
+      before && after ? yield* emptied(before, after, unset, { payloadOf, isDeleted }) : [];
     const specs = { before, after: after ?? before ?? spec, desired: spec };
     yield* lostVariables({
       ...specs,

@@ -24,6 +24,9 @@ export function serviceVariablesIn(
     const values = Array.from(entriesOf(value).values(), (entry) => entry.value);
     return [...itemsOf(value), ...values].flatMap(usesIn);
   };
+  const isStored = (item: Tree): boolean =>
+    outside.project.hasStoredVariables &&
+    outside.isDotEnv(wordOf(item) ?? textOf(item, 'path') ?? '');
   const ofObjects = new Map<Tree, readonly VariableUse[]>();
   function* settingsOf(service: Tree, own: ReadonlySet<string>): Iterable<VariableSetting> {
     for (const [item, { value }] of entriesOf(treeAt(service, ['environment']))) {
@@ -56,9 +59,6 @@ export function serviceVariablesIn(
       { key: 'env_file', uses: files ? usesIn(files) : [] },
     ].filter((setting) => setting.uses.length > 0);
     if (settings.length === 0 && files === undefined) return [];
-    const isStored = (item: Tree): boolean =>
-      outside.project.hasStoredVariables &&
-      outside.isDotEnv(wordOf(item) ?? textOf(item, 'path') ?? '');
     return {
       service: scopedName(stack, name),
       settings,
