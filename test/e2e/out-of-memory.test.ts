@@ -20,11 +20,11 @@ test('[OOM3] [OOM4] kills of a worker process and of Skein are listed', { skip }
   const cluster = await Cluster.start({ undo, executor: 'process', prefix: cgroup.prefix });
   const { manager } = cluster;
   const task = {
-    // The task has joined its cgroup before it allocates.
+    // The task has joined its memory cgroup before it allocates. With cgroup v1, it joins others first.
     ...cluster.program(
       'sh',
       '-c',
-      `until grep -q $SKEIN_TASK_ID /proc/$$/cgroup; do sleep 0.1; done; ${allocate(64)}; exec sleep 600`,
+      `until grep -Eq "(^0:|memory):.*$SKEIN_TASK_ID" /proc/$$/cgroup; do sleep 0.1; done; ${allocate(64)}; exec sleep 600`,
     ),
     resources: { limits: { memoryBytes: 16 << 20 } },
   };
