@@ -221,7 +221,7 @@ for (const name of RUNS_LONG ? oldestFirst : oldestFirst.slice(-1)) {
         skein exec users_web -- sh -c 'echo lost >/users.json'
         skein backup restore --yes users`);
       await host.until('skein exec users_web -- grep ana /users.json');
-      await host.sh('skein service scale --detach held=1');
+      await host.sh(`skein service update --detach --replicas 1 --args 'sleep 9999' held`);
       await host.until(`skein service ps --no-trunc held | grep 'backup resume'`);
     }
     assertReadsItsFiles('a');
