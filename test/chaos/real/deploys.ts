@@ -86,7 +86,8 @@ export const DEPLOYS = {
   /** The file asks for retries, and each of them would succeed once the lock is gone. */
   'deploy-failing-migration': {
     changes: ['web'],
-    leaves: ['job-failed'],
+    // A job that exists already goes back to its previous spec.
+    leaves: ['job-failed', 'rolled-back'],
     async run({ step, cluster, host }) {
       const release = cluster.uniqueName('locked');
       const lock = cluster.write(`probe/${release}.lock`, '');
