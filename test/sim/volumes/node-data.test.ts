@@ -655,6 +655,25 @@ test('[BIND47] the repeated report of an ended task does not lead back to its ol
   assert.deepEqual(where(), moved);
 });
 
+test('[BIND47] a task stays with its copy when a returning node stops its predecessor, which then writes', async () => {
+  const { cluster, running, report, crash, pass, where, home } = await withChangedFile(
+    { mounts: [], file: STATE_FILE },
+    false,
+  );
+  const changedFiles = [{ target: '/f', path: '/state/f' }];
+  const { engine, container } = running();
+  engine.isCutOff = true;
+  await pass(120);
+  const moved = where().filter((id) => id !== home);
+  const taskId = cluster.wanted('db').find(({ nodeId }) => nodeId !== home)?.id ?? assert.fail();
+  await report({ taskId, changedFiles }, moved[0]);
+  engine.isCutOff = false;
+  await pass(20);
+  await report({ taskId: container.task.id, changedFiles }, home);
+  await crash();
+  assert.deepEqual(where(), moved);
+});
+
 test('[BIND35] replicas do not wait for a file whose node is down, and the file stays on record', async () => {
   const { cluster, running, pass, home, errors, recorded } = await withCopiedFile({ replicas: 2 });
   errors.set(home, 'the node is down');

@@ -150,6 +150,19 @@ function believeBinds(tx: Transaction, { row, service, found }: Report, newId: (
   updateMountsRecord(tx, service.id, { portablePaths }, newId);
 }
 
+/**
+ * When a copy that is first reported now counts as changed (BIND47). A node repeats the reports of ended tasks in each
+ * session, and one that returns stops its replaced tasks. Neither may make a copy that the slot has left the newest.
+ */
+function firstChangeMs(tx: Transaction, row: TaskRow, nowMs: number): number {
+  const successors = (row.slot === 0 ? [] : tx.tasks.bySlot(row.serviceId, row.slot)).filter(
+    ({ nodeId, createdAtMs }) =>
+      ![row.nodeId, ''].includes(nodeId) && createdAtMs > row.createdAtMs,
+  );
+  const endMs = hasEnded(row) && row.appliedAtMs > 0 ? row.appliedAtMs : nowMs;
+  return Math.min(endMs, ...successors.map(({ createdAtMs }) => createdAtMs));
+}
+
 /** Only the versions that the service has, or can roll back to, are remembered. */
 function believeChangedFiles(
   tx: Transaction,
@@ -169,9 +182,7 @@ function believeChangedFiles(
     // On the node of a restore, the file is the restored one.
     const home = old && restoredOver(tx, old)?.home;
     const isRestored = home !== undefined && isSameMachine(tx, home.nodeId, nodeId);
-    // A node repeats the reports of ended tasks in each session. A copy that the file has left since must not become the newest.
-    const isPast = old === undefined && hasEnded(row) && row.appliedAtMs > 0;
-    const since = timestampOf(isPast ? row.appliedAtMs : nowMs);
+    const since = timestampOf(old === undefined ? firstChangeMs(tx, row, nowMs) : nowMs);
     return { secretId, nodeId, path, since, ...(!isRestored && old), key };
   });
   const others = known.filter(
