@@ -7,7 +7,7 @@ const VOLUMES = 'src/main/workloads/volumes';
 export const LIFE_BUGS: Readonly<Record<string, Bug>> = {
   'life-reader-placed-anywhere': {
     what: 'a reader starts away from a volume that has no record yet',
-    seed: 3,
+    seed: 4,
     file: CLAIM,
     changes: [{ right: 'onlyReads && hasMadeEmpty(tx, row, reported)', wrong: 'onlyReads' }],
   },
@@ -19,7 +19,7 @@ export const LIFE_BUGS: Readonly<Record<string, Bug>> = {
   },
   'life-failover-by-clock': {
     what: 'a failover takes the data with the latest date',
-    seed: 1,
+    seed: 85,
     file: 'src/shared/model/data/volume-moves.ts',
     changes: [
       {
@@ -37,7 +37,7 @@ export const LIFE_BUGS: Readonly<Record<string, Bug>> = {
   },
   'life-external-forgotten': {
     what: 'a removal deletes an external volume that no service mounts any more',
-    seed: 4,
+    seed: 32,
     file: `${VOLUMES}/stack-data.ts`,
     changes: [{ right: 'if (declarationOf(', wrong: 'if (mounts.length > 0 && declarationOf(' }],
   },
