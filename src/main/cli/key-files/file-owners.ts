@@ -82,7 +82,8 @@ async function isPrivate(path: string, isDotEnv: boolean): Promise<boolean> {
 
 function causeText(key: string, uses: readonly Use[], owners: readonly string[]): string {
   const lines = uses.filter((use) => use.key === key).map(({ line }) => line);
-  const line = [...new Set(lines)].slice(0, 2).join(', and ') || ENTRY_LINE;
+  const line =
+    [...new Set(lines)].slice(0, 2).join(', and ') || `${ENTRY_LINE}, or mount another file`;
   const whose = owners.length === 0 ? `is not given to ${key}` : `belongs to ${owners.join(', ')}`;
   return (
     `Git does not track it, and ${FOREIGN_FILE} it ${whose}. To give ${key} a file of its own, add ${line}. ` +
