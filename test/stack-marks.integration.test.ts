@@ -30,6 +30,8 @@ type Layout = {
   readonly variables: 'stored' | 'files';
   /** Whether the service has an `image` beside its `build`. */
   readonly hasImage: boolean;
+  /** Whether staging keeps production's name for it. */
+  readonly sharesImage?: boolean;
 };
 
 /** `STACK` stands for the role's stack, and `NUMBER` for staging's newest release. */
@@ -87,7 +89,7 @@ class Project {
 
   /** Commits the Compose files, with the code of this role's branch. */
   checkOut(role: Role): void {
-    const { variables, hasImage } = this.#layout;
+    const { variables, hasImage, sharesImage = false } = this.#layout;
     const entry = (each: Role) => ({
       files: `${each}.yaml`,
       ...(this.#own.env.has(each) && { env_file: `${each}.env` }),
@@ -111,7 +113,7 @@ class Project {
     });
     for (const each of ['staging', 'preview'] as const) {
       // A preview keeps production's image name, as in the guide.
-      const image = hasImage && each === 'staging' ? `image: ${IMAGE}:staging` : '';
+      const image = hasImage && !sharesImage && each === 'staging' ? `image: ${IMAGE}:staging` : '';
       const own = this.#own.env.has(each) ? `env_file: !override ${each}.env, ` : '';
       const build = `build: { args: { MARK: "marked-\${UNSET:-${each}}-image" } }`;
       const lines = [
@@ -173,7 +175,7 @@ function marksOf(store: Store, docker: MarkingDocker, role: Role) {
 
 /** The commands that may fail for a reason of their own, and their errors. */
 const REFUSALS: Partial<Record<Step['command'], RegExp>> = {
-  prebuilt: /there is no local image/,
+  prebuilt: /there is no local image|was built for stack/,
   rollback: /it has no releases/,
   promote: /release not found/,
   import: /cannot use \.env/,
@@ -281,6 +283,14 @@ test("[MNG262] no stack gets another's variables, secret, code or image", () =>
     ...stepsOf('ci', 'production', 'deploy'),
   ]));
 
+test("[MNG263] a deploy with --no-build never takes another listed stack's build", () =>
+  play({ variables: 'files', hasImage: true, sharesImage: true }, [
+    ...stepsOf('laptop', 'production', 'build'),
+    ...stepsOf('laptop', 'staging', 'deploy'),
+    ...stepsOf('laptop', 'production', 'prebuilt', 'deploy'),
+    ...stepsOf('laptop', 'staging', 'prebuilt'),
+  ]));
+
 /** Each command once, on each machine and for each stack. */
 function shuffled({ variables }: Layout, dice: Dice): readonly Step[] {
   const steps = (['laptop', 'ci'] as const).flatMap((machine) => [
@@ -300,8 +310,9 @@ for (const variables of ['files', 'stored'] as const) {
   for (const hasImage of [false, true]) {
     const layout = { variables, hasImage };
     const title = `variables in ${variables === 'files' ? 'files' : 'the cluster'}, ${hasImage ? 'with' : 'without'} a registry`;
-    longTest(`[MNG262] nor in any order: ${title} (seed ${TEST_SEED})`, () =>
-      play(layout, shuffled(layout, new Dice(Number(TEST_SEED)))),
+    longTest(
+      `[MNG262] no stack gets another's marks in any order of commands: ${title} (seed ${TEST_SEED})`,
+      () => play(layout, shuffled(layout, new Dice(Number(TEST_SEED)))),
     );
   }
 }

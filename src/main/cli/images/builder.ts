@@ -11,6 +11,7 @@ import { CommandError } from '../command-error.ts';
 import { basesOf, dockerfileOf, imagesRead, namesOf, pairOf, withOwnBases } from './base-images.ts';
 import { contextWarning } from './context-warning.ts';
 import { copiedKeys } from './copied-keys.ts';
+import { recordOwner, requireOwner } from './build-owners.ts';
 import {
   DockerCli,
   DockerError,
@@ -162,8 +163,17 @@ export class Builder {
     });
   }
 
-  /** The result of an earlier `build`; undefined unless the engine has it for every platform. @throws DockerError */
+  /** The result of an earlier `build`; undefined unless the engine has it for every platform. @throws DockerError, CommandError */
   async find(
+    build: Build,
+    platforms: readonly ImagePlatform[],
+  ): Promise<readonly LocalImage[] | undefined> {
+    const found = await this.#find(build, platforms);
+    for (const image of found ?? []) await requireOwner(build, image);
+    return found;
+  }
+
+  async #find(
     { image }: Build,
     platforms: readonly ImagePlatform[],
   ): Promise<readonly LocalImage[] | undefined> {
@@ -203,6 +213,7 @@ export class Builder {
     // containerd's image store drops an image when a build, as for another platform, takes its only tag.
     if (earlier !== undefined && (await this.docker.inspect(earlier.id)) !== undefined) {
       await this.docker.output(['tag', '--', earlier.id, tag]);
+      await recordOwner(build, earlier);
       return earlier;
     }
     if (isAbsolute(recipe.context) && !existsSync(recipe.context)) {
@@ -230,6 +241,7 @@ export class Builder {
       );
     }
     this.#built.set(key, image);
+    await recordOwner(build, image);
     return image;
   }
 
