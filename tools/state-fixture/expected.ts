@@ -219,6 +219,10 @@ const EXPECTED = {
     internalSecrets(stored, 'variables', VARIABLES_CODEC).some(
       ({ variables }) => variables.length === 2,
     ),
+  'a removed variable': (stored) =>
+    internalSecrets(stored, 'variables', VARIABLES_CODEC).some(({ removed }) =>
+      removed.includes('GONE'),
+    ),
   "a variable's reference to a literal value with $": (stored) =>
     internalSecrets(stored, 'variables', VARIABLES_CODEC).some(
       ({ variables: [url, password] }) =>

@@ -1,6 +1,6 @@
 /** Reads a project's files with the variables that its cluster stores, if the files ask for those. */
 import type { Cluster } from '../../shared/client/cluster.ts';
-import { listVariables, readVariables } from '../../shared/client/variables.ts';
+import { fetchVariables, listVariables, readVariables } from '../../shared/client/variables.ts';
 import { shellQuote } from '../../shared/kit/shell-quote.ts';
 import { patternOf } from '../../shared/model/previews.ts';
 import { hasCode, Code } from '../../shared/rpc/errors.ts';
@@ -37,6 +37,8 @@ export type Fetched = {
   readonly count: number;
   /** Undefined if the caller may not read them. */
   readonly values: ReadonlyMap<string, string> | undefined;
+  /** The names that `env rm` has removed. */
+  readonly removed?: readonly string[];
   readonly stored: StoredVariables;
 };
 
@@ -47,8 +49,14 @@ const ownerOf = (stack: string, { preview }: Reading): string =>
 async function fetchFrom(cluster: Cluster, stack: string, reading: Reading): Promise<Fetched> {
   const owner = ownerOf(stack, reading);
   try {
-    const values = await readVariables(cluster, stack);
-    return { count: values.size, values, stored: new StoredVariables({ stack: owner, values }) };
+    const { variables, removed } = await fetchVariables(cluster, stack);
+    const values = new Map(variables.map(({ name, value }) => [name, value]));
+    return {
+      count: values.size,
+      values,
+      removed,
+      stored: new StoredVariables({ stack: owner, values }),
+    };
   } catch (error) {
     if (reading.fetch !== 'names' || !hasCode(error, Code.PERMISSION_DENIED)) throw error;
     const names = (await listVariables(cluster, stack)).map(({ name }) => name);

@@ -30,7 +30,7 @@ const fromWord = ({ source }: SharedSource, name: string): Word =>
 export const isDeletedIn =
   (record: VariablesRecord, sources: readonly SharedSource[] = []) =>
   (name: string): boolean =>
-    sources.some((source) => record.has(fromWord(source, name)));
+    sources.some((source) => record.has(fromWord(source, name)) || source.removed?.includes(name));
 
 /** By service. The variables of `build` count only for an image that this deploy builds. */
 export const variablesOf = ({

@@ -1,7 +1,7 @@
 /** The variables that the cluster stores for a stack. */
 import { isPattern } from '../model/previews.ts';
 import type { Definition } from '../model/variables.ts';
-import type { SetVariablesRequest, Variable } from '../wire/gen/variables.ts';
+import type { SetVariablesRequest, Variable, VariablesResponse } from '../wire/gen/variables.ts';
 import type { Cluster } from './cluster.ts';
 import { requireFeature } from './features.ts';
 
@@ -14,10 +14,13 @@ export async function listVariables(cluster: Cluster, stack: string): Promise<re
 }
 
 /** With their values and templates. Needs an admin or the stack's deployer. */
-export async function getVariables(cluster: Cluster, stack: string): Promise<readonly Variable[]> {
+export async function fetchVariables(cluster: Cluster, stack: string): Promise<VariablesResponse> {
   await requireFeature(cluster, featureFor(stack));
-  return (await cluster.variables.GetVariables({ stack })).variables;
+  return await cluster.variables.GetVariables({ stack });
 }
+
+export const getVariables = async (cluster: Cluster, stack: string): Promise<readonly Variable[]> =>
+  (await fetchVariables(cluster, stack)).variables;
 
 /** The values by name. */
 export const readVariables = async (

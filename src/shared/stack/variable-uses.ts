@@ -31,6 +31,8 @@ export type ServiceVariables = {
 export type SharedSource = {
   /** The file's path from the project's directory, or `cluster`. */
   readonly source: string;
+  /** The variables that a user has removed from it. Only the cluster knows those. */
+  readonly removed?: readonly string[];
   /** Its variables that no untracked file and no shell sets too. */
   readonly names: readonly string[];
 };

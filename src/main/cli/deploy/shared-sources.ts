@@ -11,7 +11,10 @@ export async function sharedSources(
   outside: Outside,
   fetched: Fetched | undefined,
 ): Promise<readonly SharedSource[]> {
-  const shared = fetched ? [{ source: 'cluster', names: [...(fetched.values?.keys() ?? [])] }] : [];
+  const stored = [...(fetched?.values?.keys() ?? [])];
+  const shared: SharedSource[] = fetched
+    ? [{ source: 'cluster', names: stored, removed: fetched.removed ?? [] }]
+    : [];
   const local = new Set<string>();
   for (const [path, names] of outside.namesByFile) {
     if (fetched !== undefined && outside.isDotEnv(path)) continue;
@@ -23,8 +26,8 @@ export async function sharedSources(
       shared.push({ source: `./${relative(outside.project.directory, path)}`, names: [...names] });
     else for (const name of names) local.add(name);
   }
-  return shared.map(({ source, names }) => ({
-    source,
+  return shared.map(({ names, ...source }) => ({
+    ...source,
     names: names.filter((name) => !local.has(name) && !outside.isSetHere(name)),
   }));
 }

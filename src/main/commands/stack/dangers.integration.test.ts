@@ -214,6 +214,29 @@ test('[CHG25] a variable that a tracked file or the cluster has lost is no dange
   assert.deepEqual(env.toSorted(), ['A=1', 'B=1', 'D=1', 'E=1', 'MODE=x']);
 });
 
+test('[CHG25] "env rm" is consent also after a switch to stored variables that has changed nothing', async () => {
+  await using project = await openProject(socket);
+  const deploy = (top = '') =>
+    project.deploy(
+      `${top}\nservices: { web: { image: web, deploy: { replicas: 0 }, env_file: .env, environment: { F: "\${FEATURE:-off}" } } }`,
+      '--detach',
+      'switched',
+    );
+  const stored = 'x-skein: { variables: cluster }';
+  const store = (input: string) =>
+    project.run('env:import', ['--stack=switched', '-'], new FakeTerminal({ input }));
+  await project.write('.env', 'KEEP=1\nOLD=2\nFEATURE=on');
+  await deploy();
+  await store('KEEP=1\nOLD=2');
+  await assert.rejects(deploy(stored), /FEATURE/);
+  await store('FEATURE=on');
+  await deploy(stored);
+  await project.run('env:rm', ['--stack=switched', '--yes', 'OLD', 'FEATURE']);
+  await deploy(stored);
+  const { env } = containerOf((await findService(cluster.control, 'switched_web')).spec);
+  assert.deepEqual(env.toSorted(), ['F=off', 'KEEP=1']);
+});
+
 test('Ctrl-C ends the build of a deploy, and releases the lock', async () => {
   await using project = await openProject(socket);
   using docker = new FakeDocker(project.path);

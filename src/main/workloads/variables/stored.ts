@@ -24,5 +24,8 @@ export const VARIABLES = new SecretKind('com.skein.variables/', VARIABLES_CODEC)
 export const variablesOf = (view: View, stack: string): readonly Variable[] =>
   VARIABLES.get(view, stackKey(stack))?.variables ?? [];
 
+export const removedNamesOf = (view: View, stack: string): readonly string[] =>
+  VARIABLES.get(view, stackKey(stack))?.removed ?? [];
+
 export const storedBytes = (stack: string, variables: readonly Variable[]): number =>
-  variables.length === 0 ? 0 : StoredVariables.encode({ stack, variables }).length;
+  variables.length === 0 ? 0 : StoredVariables.encode({ stack, variables, removed: [] }).length;

@@ -3978,9 +3978,13 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
   'skein.v1.StoredVariables': [
     ['stack', 'stack', 1, 'string', 'optional'],
     ['variables', 'variables', 2, 'skein.v1.Variable', 'repeated'],
+    ['removed', 'removed', 3, 'string', 'repeated'],
   ],
   'skein.v1.VariablesRequest': [['stack', 'stack', 1, 'string', 'optional']],
-  'skein.v1.VariablesResponse': [['variables', 'variables', 1, 'skein.v1.Variable', 'repeated']],
+  'skein.v1.VariablesResponse': [
+    ['variables', 'variables', 1, 'skein.v1.Variable', 'repeated'],
+    ['removed', 'removed', 2, 'string', 'repeated'],
+  ],
   'skein.v1.SetVariablesRequest': [
     ['stack', 'stack', 1, 'string', 'optional'],
     ['variables', 'variables', 2, 'skein.v1.Variable', 'repeated'],

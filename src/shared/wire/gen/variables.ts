@@ -99,21 +99,27 @@ export const Variable: Codec<Variable> = {
 export type StoredVariables = {
   readonly stack: string;
   readonly variables: readonly Variable[];
+  readonly removed: readonly string[];
 };
 
-const KNOWN_StoredVariables: ReadonlySet<number> = new Set([1, 2]);
+const KNOWN_StoredVariables: ReadonlySet<number> = new Set([1, 2, 3]);
 export const StoredVariables: Codec<StoredVariables> = {
   name: 'skein.v1.StoredVariables',
   create(init: Init<StoredVariables> = {}): StoredVariables {
     return {
       stack: init.stack ?? '',
       variables: (init.variables ?? []).map((v) => Variable.create(v)),
+      removed: [...(init.removed ?? [])],
     };
   },
   encode: (message) => encodeWith(StoredVariables.write, message),
   decode: (bytes) => decodeWith('skein.v1.StoredVariables', StoredVariables.read, bytes),
   write(w: Writer, m: StoredVariables): void {
     let mark = 0;
+    for (let i = m.removed.length - 1; i >= 0; i -= 1) {
+      w.string(m.removed[i]!);
+      w.varint(26);
+    }
     for (let i = m.variables.length - 1; i >= 0; i -= 1) {
       mark = w.length;
       Variable.write(w, m.variables[i]!);
@@ -129,6 +135,7 @@ export const StoredVariables: Codec<StoredVariables> = {
     let inner = 0;
     let _stack: string = '';
     const _variables: Variable[] = [];
+    const _removed: string[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -139,6 +146,9 @@ export const StoredVariables: Codec<StoredVariables> = {
           _variables.push(Variable.read(r, (inner = r.nested(end))));
           r.leave(inner);
           break;
+        case 26:
+          _removed.push(r.string());
+          break;
         default:
           r.skip(tag, KNOWN_StoredVariables);
       }
@@ -146,6 +156,7 @@ export const StoredVariables: Codec<StoredVariables> = {
     return {
       stack: _stack,
       variables: _variables,
+      removed: _removed,
     };
   },
 };
@@ -190,20 +201,26 @@ export const VariablesRequest: Codec<VariablesRequest> = {
 
 export type VariablesResponse = {
   readonly variables: readonly Variable[];
+  readonly removed: readonly string[];
 };
 
-const KNOWN_VariablesResponse: ReadonlySet<number> = new Set([1]);
+const KNOWN_VariablesResponse: ReadonlySet<number> = new Set([1, 2]);
 export const VariablesResponse: Codec<VariablesResponse> = {
   name: 'skein.v1.VariablesResponse',
   create(init: Init<VariablesResponse> = {}): VariablesResponse {
     return {
       variables: (init.variables ?? []).map((v) => Variable.create(v)),
+      removed: [...(init.removed ?? [])],
     };
   },
   encode: (message) => encodeWith(VariablesResponse.write, message),
   decode: (bytes) => decodeWith('skein.v1.VariablesResponse', VariablesResponse.read, bytes),
   write(w: Writer, m: VariablesResponse): void {
     let mark = 0;
+    for (let i = m.removed.length - 1; i >= 0; i -= 1) {
+      w.string(m.removed[i]!);
+      w.varint(18);
+    }
     for (let i = m.variables.length - 1; i >= 0; i -= 1) {
       mark = w.length;
       Variable.write(w, m.variables[i]!);
@@ -214,6 +231,7 @@ export const VariablesResponse: Codec<VariablesResponse> = {
   read(r: Reader, end: number): VariablesResponse {
     let inner = 0;
     const _variables: Variable[] = [];
+    const _removed: string[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -221,12 +239,16 @@ export const VariablesResponse: Codec<VariablesResponse> = {
           _variables.push(Variable.read(r, (inner = r.nested(end))));
           r.leave(inner);
           break;
+        case 18:
+          _removed.push(r.string());
+          break;
         default:
           r.skip(tag, KNOWN_VariablesResponse);
       }
     }
     return {
       variables: _variables,
+      removed: _removed,
     };
   },
 };
