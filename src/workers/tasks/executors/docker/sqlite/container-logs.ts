@@ -30,7 +30,7 @@ async function archiveWith(
     [400, 404, 500],
     call(() => container.infoArchive({ path: '/' })),
   );
-  if (info === undefined) return [await call(() => container.export()), path.slice(1)];
+  if (info === undefined) return [await callOptional(() => container.export()), path.slice(1)];
   if (info instanceof IncomingMessage) info.resume();
   return [await callOptional(() => container.getArchive({ path })), posix.basename(path)];
 }
