@@ -102,6 +102,12 @@ function isEdited(app: App, service: Service): boolean {
     : mountsOf(app, service).some(({ kind }) => kind === edit.kind);
 }
 
+const hasLostOwnFiles = (each: Difference, { crash }: App): boolean =>
+  each.service === crash.service &&
+  each.kind === 'data' &&
+  each.subject === OWN_FILES &&
+  each.source?.phase === 'first deploy';
+
 type Excuse = (difference: Difference, app: App, service: Service) => boolean;
 
 /** What each code of `DIFFERENCES` excuses for the services that its note names. Other codes excuse nothing. */
@@ -119,12 +125,8 @@ export const EXCUSES: Readonly<Record<string, Excuse>> = {
     !isEdited(app, service) &&
     isCount(each) &&
     each.skein === '0',
-  'new-container': (each, { crash }) =>
-    each.service === crash.service &&
-    each.kind === 'data' &&
-    each.subject === OWN_FILES &&
-    each.source?.phase === 'first deploy' &&
-    each.phase !== 'first deploy',
+  'new-container': (each, app) => each.phase !== 'first deploy' && hasLostOwnFiles(each, app),
+  'ended-container': (each, app) => each.phase === 'second deploy' && hasLostOwnFiles(each, app),
   'client-address': (each) =>
     each.kind === 'address' && each.subject === ENTRIES.remote && each.skein === OTHER_ADDRESS,
   'files-copied': (each, app, service) =>

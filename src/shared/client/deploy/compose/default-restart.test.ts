@@ -222,16 +222,17 @@ test('[MNG9] a deploy starts the services that have failed, and the servers that
     assert.equal(changes.filter(({ action }) => action !== 'unchanged').length, 4);
   }));
 
-test('[MNG16] where restarts keep the files, only a cluster with several nodes gets a note', async () => {
+test('[MNG16] where restarts keep the files, a note needs several nodes, or a service that can end', async () => {
   const description = { engine: { plugins: [{ type: FACTS.mounts, name: 'layers' }] } };
-  for (const [ids, expected] of [
-    [['a'], []],
-    [['a', 'b'], ['moved-container']],
+  for (const [ids, restart, expected] of [
+    [['a'], 'always', []],
+    [['a', 'b'], 'always', ['moved-container']],
+    [['a'], 'on-failure', ['ended-container']],
   ] as const)
     await inCluster(async (cluster, { store }) => {
       for (const id of ids)
         await store.update((tx) => tx.nodes.create(Node.create({ id, description })));
-      const services = { web: { image, restart: 'always' } };
+      const services = { web: { image, restart } };
       const { differences = [] } = await deployFile(cluster, { services });
       assert.deepEqual(
         differences.flatMap(({ code }) => (code.endsWith('-container') ? code : [])),

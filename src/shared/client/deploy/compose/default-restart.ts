@@ -89,6 +89,15 @@ export const RESTART_DIFFERENCES = {
       draft.current.nodes.length > 1,
     isGeneral: true,
   },
+  'ended-container': {
+    text: 'a service that has exited and is started by a deploy keeps only its volumes',
+    applies: (spec: ServiceSpec, draft: Draft) =>
+      mayRestart(spec, draft) &&
+      conditionOf(spec) !== ANY &&
+      !containerOf(spec).readOnly &&
+      keepsFiles(draft),
+    isGeneral: true,
+  },
   'not-run-again': {
     text: 'a deploy does not rerun an unchanged service that has finished',
     applies: (spec: ServiceSpec) => (conditionOf(spec) ?? ANY) !== ANY,
