@@ -23,8 +23,6 @@ export type ServiceVariables = {
   readonly settings: readonly VariableSetting[];
   /** The names under `environment`, if the service also has an `env_file`. */
   readonly ownKeys?: readonly string[];
-  /** Set if the stored variables replace its only `env_file`. */
-  readonly hasOnlyStored?: true;
 };
 
 /** A tracked env file, or the stored variables. */

@@ -227,9 +227,11 @@ test('[CHG25] "env rm" is consent also after a switch to stored variables that h
     project.run('env:import', ['--stack=switched', '-'], new FakeTerminal({ input }));
   await project.write('.env', 'KEEP=1\nOLD=2\nFEATURE=on');
   await deploy();
-  await store('KEEP=1\nOLD=2');
-  await assert.rejects(deploy(stored), /FEATURE/);
+  await store('KEEP=1');
+  await assert.rejects(deploy(stored), /FEATURE has no stored value/);
   await store('FEATURE=on');
+  await assert.rejects(deploy(stored), /loses OLD, .*skein env import/);
+  await store('OLD=2');
   await deploy(stored);
   await project.run('env:rm', ['--stack=switched', '--yes', 'OLD', 'FEATURE']);
   await deploy(stored);

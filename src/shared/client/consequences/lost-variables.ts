@@ -86,9 +86,10 @@ function* defaulted(comparison: Comparison, record: VariablesRecord): Iterable<F
   if (settings.length === 0) return;
   const { name } = after.annotations;
   const lost = [...new Set(settings.flatMap(lostIn))];
+  const value = comparison.usesStored ? 'stored value' : 'value in the environment or in .env';
   const text =
     `service ${name} falls back to a default in ${listText(settings.map(settingText))}, because ` +
-    `${listText(lost)} ${lost.length === 1 ? 'has' : 'have'} no value in the environment or in .env`;
+    `${listText(lost)} ${lost.length === 1 ? 'has' : 'have'} no ${value}`;
   yield warning('emptied', name, '', text);
 }
 
@@ -97,14 +98,15 @@ export function* lostVariables(comparison: Comparison): Iterable<Finding> {
   const record = recordOf(before ? [before] : []);
   if (variables !== undefined) yield* defaulted(comparison, record);
   if (before === undefined || (variables?.ownKeys === undefined && !record.has('env_file'))) return;
-  // The record may be from before the switch to stored variables.
-  if (variables?.hasOnlyStored === true) return;
   const now = environmentOf(after);
   const lost = [...environmentOf(before).keys()]
     .filter((key) => !now.has(key) && !record.has(`own:${key}`) && !reported.includes(key))
     .filter((key) => !isDeleted(key) && !(usesStored && isComposeSetting(key)));
   if (lost.length === 0) return;
   const { name } = after.annotations;
-  const text = `service ${name} loses ${listText(lost)}, which no env_file sets; check that your files are up to date`;
+  const fix = usesStored
+    ? 'check your files, or store what is missing with "skein env import"'
+    : 'check that your files are up to date';
+  const text = `service ${name} loses ${listText(lost)}, which no env_file sets; ${fix}`;
   yield warning('emptied', name, '', text);
 }

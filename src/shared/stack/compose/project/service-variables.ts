@@ -16,17 +16,13 @@ const referencesIn = (list: Tree): readonly string[] => [
 
 export function serviceVariablesIn(
   { stack, tree, written }: ProjectTrees,
-  outside: Outside,
+  { uses, valueOf }: Outside,
 ): ServiceVariables[] {
-  const { uses, valueOf } = outside;
   const usesIn = (value: Tree): readonly VariableUse[] => {
     if (value.kind === 'text') return uses.at(value.place);
     const values = Array.from(entriesOf(value).values(), (entry) => entry.value);
     return [...itemsOf(value), ...values].flatMap(usesIn);
   };
-  const isStored = (item: Tree): boolean =>
-    outside.project.hasStoredVariables &&
-    outside.isDotEnv(wordOf(item) ?? textOf(item, 'path') ?? '');
   const ofObjects = new Map<Tree, readonly VariableUse[]>();
   function* settingsOf(service: Tree, own: ReadonlySet<string>): Iterable<VariableSetting> {
     for (const [item, { value }] of entriesOf(treeAt(service, ['environment']))) {
@@ -59,11 +55,6 @@ export function serviceVariablesIn(
       { key: 'env_file', uses: files ? usesIn(files) : [] },
     ].filter((setting) => setting.uses.length > 0);
     if (settings.length === 0 && files === undefined) return [];
-    return {
-      service: scopedName(stack, name),
-      settings,
-      ...(files && { ownKeys: [...own] }),
-      ...(itemsOf(files).length > 0 && itemsOf(files).every(isStored) && { hasOnlyStored: true }),
-    };
+    return { service: scopedName(stack, name), settings, ...(files && { ownKeys: [...own] }) };
   });
 }
