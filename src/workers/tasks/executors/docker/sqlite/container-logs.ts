@@ -30,9 +30,14 @@ async function archiveWith(
     [400, 404, 500],
     call(() => container.infoArchive({ path: '/' })),
   );
-  if (info === undefined) return [await callOptional(() => container.export()), path.slice(1)];
+  if (info === undefined) return [await call(() => container.export()), path.slice(1)];
   if (info instanceof IncomingMessage) info.resume();
   return [await callOptional(() => container.getArchive({ path })), posix.basename(path)];
+}
+
+async function isRemoved(container: Docker.Container): Promise<boolean> {
+  const now = await callOptional(() => container.inspect());
+  return now === undefined || ['removing', 'dead'].includes(now.State.Status);
 }
 
 /** Calls `use` if the container has written to a log at this path. */
@@ -43,22 +48,23 @@ export async function readLog(
   use?: (log: Log) => Promise<void>,
 ): Promise<'written' | 'none' | 'removed'> {
   const container = docker.getContainer(found.Id);
-  const [archive, entry] = await archiveWith(container, path);
-  if (archive === undefined) {
+  try {
+    const [archive, entry] = await archiveWith(container, path);
     // The engine gives the same status for a missing log, and for a container that was removed just now.
-    const now = await callOptional(() => container.inspect());
-    return now === undefined || ['removing', 'dead'].includes(now.State.Status)
-      ? 'removed'
-      : 'none';
+    if (archive === undefined) return (await isRemoved(container)) ? 'removed' : 'none';
+    let result: 'written' | 'none' = 'none';
+    await readTar(Readable.from(archive), async ({ name, type, size = 0, mtime }, content) => {
+      const isFromImage = Number(mtime) < Date.parse(found.Created) - TIME_SLACK_MS;
+      if (name !== entry || type !== 'file' || size === 0 || isFromImage) return;
+      result = 'written';
+      await use?.({ size, mtimeMs: Number(mtime), content });
+    });
+    return result;
+  } catch (error) {
+    // Each stage of a removal fails the read in another way.
+    if (await isRemoved(container)) return 'removed';
+    throw error;
   }
-  let result: 'written' | 'none' = 'none';
-  await readTar(Readable.from(archive), async ({ name, type, size = 0, mtime }, content) => {
-    const isFromImage = Number(mtime) < Date.parse(found.Created) - TIME_SLACK_MS;
-    if (name !== entry || type !== 'file' || size === 0 || isFromImage) return;
-    result = 'written';
-    await use?.({ size, mtimeMs: Number(mtime), content });
-  });
-  return result;
 }
 
 /** A checkpoint can empty a write-ahead log, but its index still shows that it was written. */
