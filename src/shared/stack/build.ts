@@ -48,7 +48,7 @@ export type Build = {
   /** The image's name in the local Docker Engine: `image`, or `shop-web:latest` as with Docker Compose. */
   readonly image: string;
   readonly hasImageKey: boolean;
-  /** In a preview: the file's `image`, which this build stands in for. */
+  /** In a preview: the file's `image`, which this build replaces. */
   readonly replaces?: string;
   /** Set if it is built only when no registry has `image`, with the warnings to print then. */
   readonly unlessPulled?: { readonly notes: readonly string[] };
