@@ -178,7 +178,7 @@ test('a cost is flat when the dearest size is not much dearer than the cheapest'
   assert.match(measured, /^1\.56 x \(90 to 140 decisions\/s, 3 sizes\)$/);
 });
 
-test('what two figures are together is held against one goal', () => {
+test('a goal for two figures is compared with their sum', () => {
   const both: GoalRow = { ...row, plus: 'more', figures: 1, goal: { atMost: 10 } };
   const [line] = placed(6);
   assert(line !== undefined);
@@ -232,7 +232,7 @@ test('a file that no benchmark wrote is named with its line', () => {
   assert.match(out, /nothing\.jsonl/);
 });
 
-test('figures are shortened to what matters', () => {
+test('figures are printed with few digits, and with k or M where they are large', () => {
   const pairs: readonly (readonly [number, string])[] = [
     [12_345_678, '12.3M'],
     [999, '999'],

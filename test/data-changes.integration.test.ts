@@ -474,7 +474,7 @@ describe('each mount through each client', () => {
   });
 
   for (const [title, change] of Object.entries(CHANGES)) {
-    test(`[CHG1] ${title}`, async () => {
+    test(`[CHG1] each client refuses, warns of or accepts this change as expected for each mount: ${title}`, async () => {
       await using api = await serveDockerApi(socket.path);
       for (const client of CLIENTS.filter((each) => change.absent?.[each] === undefined)) {
         const outcomes: string[] = [];

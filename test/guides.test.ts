@@ -72,7 +72,7 @@ const REFERENCE = ['ci', 'moving', 'troubleshooting'].map(
 );
 
 for (const path of ['README.md', ...globSync('docs/guides/*.md'), ...REFERENCE]) {
-  test(path, async () => {
+  test(`the commands in ${path} parse`, async () => {
     const page = read(path);
     const commands = commandsIn(page);
     assert.notEqual(commands.length, 0);

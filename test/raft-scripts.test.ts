@@ -7,7 +7,7 @@ const OWN_SCRIPTS = new URL('./transcripts/raft', import.meta.url).pathname;
 
 const GROUP = 'add-nodes 3 voters=(1,2,3) index=2\n----\nINFO whatever it says\n';
 
-test('our own raft scripts go as written', () => {
+test("the project's own raft scripts give their expected output", () => {
   const outcomes = playFolder(OWN_SCRIPTS);
   assert.ok(outcomes.length >= 10, 'the scripts were not found');
   assert.deepEqual(
@@ -16,7 +16,7 @@ test('our own raft scripts go as written', () => {
   );
 });
 
-test('canary: what goes otherwise is shown, with its line', () => {
+test("canary: a raft script's unexpected output is shown, with its line", () => {
   const script = `${GROUP}\ncampaign 1\n----\nok\n\nraft-state\n----\n1: StateLeader\n`;
   const { steps, mismatch } = playScript(script);
   assert.equal(steps, 2);
@@ -36,7 +36,7 @@ test('canary: an exception, an unknown command and an unknown option are mismatc
   }
 });
 
-test('log lines are not compared, and at level none only errors are said', () => {
+test("a raft script's log lines are not compared, and at level none only errors are printed", () => {
   const loud = `${GROUP}\ncampaign 1\n----\n  DEBUG one\nWARN two\nERROR three\n`;
   assert.equal(playScript(loud).mismatch, null);
   const silent = 'log-level none\n----\nok\n\npropose 1 x\n----\nraft proposal dropped\n';
@@ -55,7 +55,7 @@ test('ticks of heartbeats and elections can be set for a script, and quiet is no
   assert.equal(playScript(early).mismatch?.command, 'raft-state');
 });
 
-test('input lines are further commands', () => {
+test("the input lines of a raft script's command are further commands", () => {
   const script = `${GROUP}\ncampaign 1\ndeliver-msgs 2\n----\nno messages\n`;
   assert.equal(playScript(script).mismatch, null);
 });

@@ -436,7 +436,7 @@ test('[BIND45] the file of a service from version 0.8 becomes data only with its
   assert.deepEqual(homes(), [['a', true]]);
 });
 
-test('[BIND48] its next change asks which copy is right if replicas have written several', async (t) => {
+test('[BIND48] the next change of a service from version 0.8 asks which copy of its file is right if replicas have written several', async (t) => {
   const { checkout, store, service } = await open(t);
   const { deploy } = checkout({ f: 'a = 1' });
   const web = { ...MOUNT, deploy: { replicas: 2 } };

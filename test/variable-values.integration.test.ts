@@ -180,7 +180,7 @@ test('no output has the value of a variable', async (t) => {
     },
   );
 
-  await t.test('[VAL2] dangerous changes, errors and builds', async () => {
+  await t.test('[VAL2] dangerous changes, errors and builds show no value', async () => {
     await write(FILE.replace('environment: VALUE', 'environment: STAFF'), '');
     await search('deploy', '--refuse-dangerous', /loses a deployed value/);
     await write(FILE, 'marker"3');
@@ -212,7 +212,7 @@ test('no output has the value of a variable', async (t) => {
     await search('deploy', '--yes --timeout 500ms', /Error: /);
   });
 
-  await t.test('[VAL2] status, events, problems and alerts', async () => {
+  await t.test('[VAL2] status, events, problems and alerts show no value', async () => {
     await until('an alert has arrived', TIMEOUT_MS, () =>
       webhook.received.some(({ body }) => body.includes('shop_')),
     );
@@ -250,29 +250,32 @@ test('no output has the value of a variable', async (t) => {
     await search('doctor', '--production', /shop/);
   });
 
-  await t.test('[VAL2] commands that change or remove a part of the stack', async () => {
-    await search('service:create', '-d --name one -e A=marker images.invalid/one marker', ID);
-    await search('service:update', '-d --args marker4 shop_web', ID);
-    await search('service:rollback', '-d shop_web', ID);
-    for (const name of ['service:restart', 'service:stop', 'service:start'] as const)
-      await search(name, '-d shop_web', /shop_web/);
-    await search('service:scale', '-d shop_db=2', /shop_db/);
-    await search('route:weight', 'sso.localhost shop_web=5', /shop_web/);
-    await search('route:maintenance', 'sso.localhost off', /sso.localhost/);
-    await search('volume:update', 'shop_data --max-pause 5s', /shop_data/);
-    await search('rebalance', '--dry-run', NO_ERROR);
-    await search('network:rm', 'shop_default', /in use/);
-    await search('node:drain', '-d --yes a', ID);
-    await search('service:rm', 'shop_db', /shop_db/);
-    await search('stack:rm', 'shop', /^shop$/m);
-    await search('env:import', '.env', /STAFF, VALUE/);
-    await write(FILE, 'marker5');
-    await search('env:import', '.env', /This replaces VALUE/);
-    await search('env:set', 'VALUE=marker', /give only its name/);
-    await search('env:ls', '--format json', /VALUE/);
-    await search('env:rm', '--yes STAFF', /STAFF/);
-    await search('events', '--format json', /shop_web/, /STAFF,VALUE/);
-  });
+  await t.test(
+    '[VAL2] commands that change or remove a part of the stack show no value',
+    async () => {
+      await search('service:create', '-d --name one -e A=marker images.invalid/one marker', ID);
+      await search('service:update', '-d --args marker4 shop_web', ID);
+      await search('service:rollback', '-d shop_web', ID);
+      for (const name of ['service:restart', 'service:stop', 'service:start'] as const)
+        await search(name, '-d shop_web', /shop_web/);
+      await search('service:scale', '-d shop_db=2', /shop_db/);
+      await search('route:weight', 'sso.localhost shop_web=5', /shop_web/);
+      await search('route:maintenance', 'sso.localhost off', /sso.localhost/);
+      await search('volume:update', 'shop_data --max-pause 5s', /shop_data/);
+      await search('rebalance', '--dry-run', NO_ERROR);
+      await search('network:rm', 'shop_default', /in use/);
+      await search('node:drain', '-d --yes a', ID);
+      await search('service:rm', 'shop_db', /shop_db/);
+      await search('stack:rm', 'shop', /^shop$/m);
+      await search('env:import', '.env', /STAFF, VALUE/);
+      await write(FILE, 'marker5');
+      await search('env:import', '.env', /This replaces VALUE/);
+      await search('env:set', 'VALUE=marker', /give only its name/);
+      await search('env:ls', '--format json', /VALUE/);
+      await search('env:rm', '--yes STAFF', /STAFF/);
+      await search('events', '--format json', /shop_web/, /STAFF,VALUE/);
+    },
+  );
 
   await t.test('[VAL2] every command is either searched or exempt', () => {
     const exempt = Object.values(EXEMPT).flatMap((names) => names.split(/\s+/));

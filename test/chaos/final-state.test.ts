@@ -15,26 +15,41 @@ for (const [fine, name, found, operations] of [
   [false, 'an acknowledged write is lost', undefined, [op(1, 2, create('a'))]],
   [true, 'a write without an answer was done', 'a', [op(1, Infinity, create('a'))]],
   [true, 'a write without an answer was not done', undefined, [op(1, Infinity, create('a'))]],
-  [false, 'an old text is back', 'a', [op(1, 2, create('a')), op(3, 4, update('a', 'b'))]],
-  [true, 'either of two at once', 'a', [op(1, 9, create('a')), op(3, 4, update('a', 'b'))]],
+  [false, 'an overwritten value is back', 'a', [op(1, 2, create('a')), op(3, 4, update('a', 'b'))]],
   [
     true,
-    'a lost write that comes late',
+    'either of two concurrent writes wins',
+    'a',
+    [op(1, 9, create('a')), op(3, 4, update('a', 'b'))],
+  ],
+  [
+    true,
+    'a write without an answer takes effect late',
     'b',
     [op(1, 2, create('a')), op(3, Infinity, update('a', 'b')), op(5, 6, update('a', 'c'))],
   ],
-  [true, 'removed', undefined, [op(1, 2, create('a')), op(3, 4, REMOVE)]],
-  [false, 'a removed one is back', 'a', [op(1, 2, create('a')), op(3, 4, REMOVE)]],
-  [true, 'maybe removed', 'a', [op(1, 2, create('a')), op(3, Infinity, REMOVE)]],
-  [true, 'maybe removed', undefined, [op(1, 2, create('a')), op(3, Infinity, REMOVE)]],
-  [false, 'what nobody wrote', 'x', [op(1, 2, create('a'))]],
+  [true, 'a removed key is gone', undefined, [op(1, 2, create('a')), op(3, 4, REMOVE)]],
+  [false, 'a removed key is back', 'a', [op(1, 2, create('a')), op(3, 4, REMOVE)]],
+  [
+    true,
+    'a removal without an answer was not done',
+    'a',
+    [op(1, 2, create('a')), op(3, Infinity, REMOVE)],
+  ],
+  [
+    true,
+    'a removal without an answer was done',
+    undefined,
+    [op(1, 2, create('a')), op(3, Infinity, REMOVE)],
+  ],
+  [false, 'a key has a value that nobody wrote', 'x', [op(1, 2, create('a'))]],
 ] as const) {
-  test(`${fine ? 'right' : 'wrong'} at the end: ${name}`, () => {
+  test(`the final-state check ${fine ? 'accepts' : 'rejects'} this history: ${name}`, () => {
     const end = new Map(found === undefined ? [] : [['k', found]]);
     assert.equal(finalStateErrors(operations, end).length, fine ? 0 : 1);
   });
 }
 
-test('a cell that nobody wrote is named', () => {
+test('the final-state check names a key that exists although nobody wrote it', () => {
   assert.deepEqual(finalStateErrors([], new Map([['k', 'a']])), ['nobody wrote k']);
 });

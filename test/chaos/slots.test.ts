@@ -30,7 +30,7 @@ test('two tasks of a slot that are both meant to run are found, and others let a
   assert.deepEqual([pair?.first, pair?.second, pair?.isSure], ['a', 'f', true]);
 });
 
-test('a task that came after the look at the other may have replaced it', () => {
+test('two tasks of a slot are no certain duplicate if one was written after the other was read', () => {
   const [pair] = pairsIn([...OTHERS, task('f', 1, 6)]);
   assert.equal(pair?.isSure, false);
 });

@@ -280,7 +280,7 @@ describe('bad input', () => {
     assert.ok(nodes.every((node) => node.description?.hostname !== 'refused'));
   });
 
-  test('flags that cannot be are named', async () => {
+  test('an invalid flag of a node ends it with an error that names the cause', async () => {
     const folder = `--state-dir=${join(cluster.directory, 'flags')}`;
     const socket = `--listen-control-api=${join(cluster.directory, 'flags.sock')}`;
     for (const [args, code, expected] of [

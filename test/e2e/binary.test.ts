@@ -114,7 +114,7 @@ describe('the single file', { timeout: 1_200_000, skip: whyNot ?? false }, () =>
     return stdout;
   }
 
-  test('serves a page: up, scaled, its manager killed, up again, down', async () => {
+  test('serves a page after up, scales it, restarts a killed manager, and goes down', async () => {
     const socket = ['--socket', '/.skein/alone/control.sock'];
     const up = await succeeds('up', '--detach');
     assert.match(up, /web +replicated +3\/3[^]*\/skein service ls/);
@@ -159,7 +159,7 @@ describe('the single file', { timeout: 1_200_000, skip: whyNot ?? false }, () =>
     assert.match(run('bash', '-c', script, join(root, 'skein'), project), /image: web:piped/);
   });
 
-  longTest('says and ends as the source does', async () => {
+  longTest('has the same output and exit codes as the source', async () => {
     const { stdout, ...exit } = await skein('--version');
     const commit = / commit-[\da-f]{8}\S* \S+Z$/m;
     assert.equal(commit.test(stdout), existsSync(join(ROOT, '.git')), stdout);

@@ -135,7 +135,7 @@ describe("the client's address", { skip: whyNoEngine() ?? false }, () => {
   });
   after(() => lab[Symbol.dispose]());
 
-  test('[MNG30] [MSH41] it is kept on both hosts once a label asks for it, without a new task', async () => {
+  test("[MNG30] [MSH41] tasks see the client's address on both hosts once a label asks for it, without a new task", async () => {
     const [first] = await lab.swarm.running(service, 1, TIMEOUT_MS);
     await allVisits('the task sees its gateway', ({ seen }) => /^10\.\d+\.\d+\.1:/.test(seen));
     await update(specOf('old', { [CLIENT_ADDRESS_LABEL]: 'keep' }));
@@ -146,7 +146,7 @@ describe("the client's address", { skip: whyNoEngine() ?? false }, () => {
     );
   });
 
-  test('[MNG31] the nodes report that they keep it', async () => {
+  test("[MNG31] the nodes report that they keep the client's address", async () => {
     const { nodes } = await lab.swarm.control.ListNodes({});
     const { service: stored = assert.fail() } = await lab.swarm.control.GetService({
       serviceId: service.id,

@@ -87,13 +87,16 @@ test('cluster patch keeps the site up on two servers with faults', OPTIONS, asyn
     );
   });
 
-  await t.test('[PAT12] a server that works is given back', async () => {
-    await worker.sh(publishScript('example', 3, REPAIR_RUNC));
-    await manager.sh(publishScript('example', 3, 'echo no boot device; exit 1'));
-    assert.match(await patch(1, worker), /no boot device[^]*manager is no longer drained/);
-    assert.deepEqual(await versions(), ['half-configured 3', 'installed 3']);
-    assert.doesNotMatch(await nodes(), /drain/i);
-  });
+  await t.test(
+    '[PAT12] a server that still works is no longer drained after its patch has failed',
+    async () => {
+      await worker.sh(publishScript('example', 3, REPAIR_RUNC));
+      await manager.sh(publishScript('example', 3, 'echo no boot device; exit 1'));
+      assert.match(await patch(1, worker), /no boot device[^]*manager is no longer drained/);
+      assert.deepEqual(await versions(), ['half-configured 3', 'installed 3']);
+      assert.doesNotMatch(await nodes(), /drain/i);
+    },
+  );
 
   await t.test('[PAT16] the next run finishes, and repeats a refused reboot', async () => {
     await manager.sh(publishScript('example', 4, INHIBIT));

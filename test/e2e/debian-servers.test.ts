@@ -75,14 +75,14 @@ test('Debian 13, and a host with sudo-rs and uutils', { skip, timeout: 2_400_000
     assert.match(await dockerOf(trixie), /^26\.1\.\S+ systemd$/m);
   });
 
-  await t.test('a deploy answers', async () => {
+  await t.test('a deployed stack answers on Debian 13', async () => {
     await laptop.write('app/compose.yaml', STACK);
     await laptop.sh('cp "$(command -v busybox)" app/');
     await skein('stack', 'deploy', '-c', 'app/compose.yaml', '--timeout=5m', 'app');
     await untilServed(1, trixie);
   });
 
-  await t.test('after a clean reboot it answers again, with its data', async () => {
+  await t.test('after a clean reboot the stack answers again, with its data', async () => {
     await rebootCleanly(trixie, 'skein-manager.service');
     await untilServed(2, trixie);
   });
@@ -104,48 +104,57 @@ test('Debian 13, and a host with sudo-rs and uutils', { skip, timeout: 2_400_000
     await untilServed(2, trixie, forky);
   });
 
-  await t.test('the volume moves there, and both hosts serve it after a reboot', async () => {
-    await skein('volume', 'move', 'app_data', 'forky');
-    await untilServed(3, trixie, forky);
-    await rebootCleanly(forky, 'skein-worker.service');
-    await untilServed(4, trixie, forky);
-  });
+  await t.test(
+    'the volume moves to the added host, and both hosts serve it after a reboot',
+    async () => {
+      await skein('volume', 'move', 'app_data', 'forky');
+      await untilServed(3, trixie, forky);
+      await rebootCleanly(forky, 'skein-worker.service');
+      await untilServed(4, trixie, forky);
+    },
+  );
 
-  await t.test('cluster upgrade replaces its binary, and restarts no task', async () => {
-    await laptop.sh('{ cat "$1"; printf next; } >next', BINARY);
-    await skein('cluster', 'upgrade', '--yes', '--package=next', '--skip=trixie');
-    const pid = '$(systemctl show --value -p MainPID skein-worker)';
-    assert.equal(await forky.sh(`tail -c 4 /proc/${pid}/exe`), 'next');
-    await untilServed(4, trixie, forky);
-  });
+  await t.test(
+    "cluster upgrade replaces the added host's binary, and restarts no task",
+    async () => {
+      await laptop.sh('{ cat "$1"; printf next; } >next', BINARY);
+      await skein('cluster', 'upgrade', '--yes', '--package=next', '--skip=trixie');
+      const pid = '$(systemctl show --value -p MainPID skein-worker)';
+      assert.equal(await forky.sh(`tail -c 4 /proc/${pid}/exe`), 'next');
+      await untilServed(4, trixie, forky);
+    },
+  );
 
-  await t.test("as a manager it accepts the login and a deployer's key", async () => {
-    await skein('node', 'promote', 'forky');
-    const there = `--socket=${login(forky)}`;
-    await until('it answers as a manager', WAIT_MS, () => skein('node', 'ls', there));
-    await laptop.sh('ssh-keygen -q -t ed25519 -N "" -f ci');
-    const config = `Host ci\nHostName ${forky.address}\nUser admin\nIdentityFile ~/ci\n`;
-    await laptop.write('.ssh/config', config);
-    await skein(
-      'token',
-      'create',
-      'ci',
-      '--role=deployer',
-      '--stack=app',
-      '--ssh-key=ci.pub',
-      there,
-    );
-    const services = await until('the key logs in', WAIT_MS, () =>
-      skein('service', 'ls', '--socket=ssh://ci'),
-    );
-    assert.match(services, /app_web/);
-    await skein('node', 'demote', 'forky');
-    await until(
-      'it is a worker again',
-      WAIT_MS,
-      async () => (await forky.sh('ss -Hltn sport = :2377')) === '',
-    );
-  });
+  await t.test(
+    "as a manager, the added host accepts the SSH login and a deployer's key",
+    async () => {
+      await skein('node', 'promote', 'forky');
+      const there = `--socket=${login(forky)}`;
+      await until('it answers as a manager', WAIT_MS, () => skein('node', 'ls', there));
+      await laptop.sh('ssh-keygen -q -t ed25519 -N "" -f ci');
+      const config = `Host ci\nHostName ${forky.address}\nUser admin\nIdentityFile ~/ci\n`;
+      await laptop.write('.ssh/config', config);
+      await skein(
+        'token',
+        'create',
+        'ci',
+        '--role=deployer',
+        '--stack=app',
+        '--ssh-key=ci.pub',
+        there,
+      );
+      const services = await until('the key logs in', WAIT_MS, () =>
+        skein('service', 'ls', '--socket=ssh://ci'),
+      );
+      assert.match(services, /app_web/);
+      await skein('node', 'demote', 'forky');
+      await until(
+        'it is a worker again',
+        WAIT_MS,
+        async () => (await forky.sh('ss -Hltn sport = :2377')) === '',
+      );
+    },
+  );
 
   await t.test('[RET2] node retire moves the volume back, and leaves nothing', async () => {
     await skein('node', 'retire', 'forky', '--yes', '--delete-data');

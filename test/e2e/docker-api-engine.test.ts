@@ -89,10 +89,13 @@ test(
       assert.ok(!engineSockets(env).includes(at('m-docker.sock')));
     });
 
-    await t.test('[HTTP10] version and info', () => {
-      assert.match(printed('version'), /Skein:\n +Version:/);
-      assert.match(printed('info'), /Images: 1\n[^]*Swarm: active\n[^]*Is Manager: true/);
-    });
+    await t.test(
+      '[HTTP10] docker version names Skein, and docker info shows the engine and an active swarm',
+      () => {
+        assert.match(printed('version'), /Skein:\n +Version:/);
+        assert.match(printed('info'), /Images: 1\n[^]*Swarm: active\n[^]*Is Manager: true/);
+      },
+    );
 
     await t.test('[HTTP12] run and exec carry input, output and exit codes', () => {
       assert.equal(printed('run --rm -i --network=none busybox cat', 'hello'), 'hello');

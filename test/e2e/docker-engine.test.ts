@@ -248,7 +248,7 @@ describe('a stock Docker Engine in a Skein cluster', { skip: why ?? false }, () 
     await lab.swarm.remove(service);
   });
 
-  test('a job runs to its end on both, and again when it is updated', async () => {
+  test('a job completes on the engine and a Skein worker, and runs again when it is updated', async () => {
     const mode = { totalCompletions: 4n, maxConcurrent: 2n };
     const service = await lab.swarm.createService({
       ...serviceSpec('job', { command: shell('sleep 1') }),

@@ -302,7 +302,7 @@ describe('an encrypted network of two hosts', { skip: whyNoEngine() ?? false }, 
     await until('more packets of the removed node', TIMEOUT_MS, () => capturedFrom(two) > sent);
   });
 
-  test('[NODE43] when it learns of its removal, it deletes its WireGuard key', async () => {
+  test('[NODE43] a node that learns of its removal deletes its WireGuard key', async () => {
     assert.notEqual(await wg(two, 'public-key'), '');
     two.worker.start();
     await until(

@@ -70,7 +70,7 @@ describe('exit code 0 without "restart"', { skip: whyNoEngine() ?? false }, () =
     );
   }
 
-  test("[MNG11] [MNG200] on Skein's worker", async () => {
+  test("[MNG11] [MNG200] on Skein's worker, a script runs once and a server that was stopped from outside returns", async () => {
     const { engine } = await lab.startEngine('worker-engine');
     const address = `--engine-addr=unix://${engine.socketPath}`;
     const worker = await lab.startWorker('worker', '--executor=docker', address);
@@ -88,7 +88,7 @@ describe('exit code 0 without "restart"', { skip: whyNoEngine() ?? false }, () =
     if (RUNS_LONG) await outlasts('own-error', id, stops, 143);
   });
 
-  test('[MNG12] [MNG200] on a Docker Engine', async () => {
+  test('[MNG12] [MNG200] on a Docker Engine, a script runs once and a server returns after the engine restarts', async () => {
     const { engine } = await lab.startEngine('engine');
     const { worker } = (await lab.swarm.cluster()).rootCa.joinTokens;
     await engine.docker('swarm', 'join', '--token', worker, lab.address);

@@ -44,7 +44,7 @@ type Lab = {
 };
 
 const NAT: Lab = {
-  name: '[SET31] 1:1 NAT',
+  name: '[SET31] hosts behind 1:1 NAT form a cluster on their public addresses',
   prefix: '172.31',
   build: ({ laptop }) =>
     laptop.sh(`for n in 1 2; do
@@ -65,7 +65,7 @@ const NAT: Lab = {
 
 const LABS: readonly Lab[] = [
   {
-    name: '[SET31] [SET33] public and private addresses',
+    name: '[SET31] [SET33] hosts with public and private addresses use their shared private network',
     build: ({ one, two, onBoth }) => {
       cable(one, 'lan', two, 'lan');
       // Some providers add a private address that leads nowhere.
@@ -88,7 +88,7 @@ const LABS: readonly Lab[] = [
     },
   },
   {
-    name: '[SET32] [CTL140] public addresses only',
+    name: '[SET32] [CTL140] hosts with only public addresses form a cluster once its networks are encrypted',
     async beforeAdd({ two, skein }) {
       await skein('cluster update --encrypt-networks=never');
       await skein('network create older');
@@ -114,7 +114,7 @@ const LABS: readonly Lab[] = [
   NAT,
   {
     ...NAT,
-    name: '[SET30] NAT that SSH does not reveal',
+    name: '[SET30] a host behind NAT that SSH does not reveal advertises its public address',
     async build(hosts) {
       await NAT.build?.(hosts);
       await hosts.laptop.sh(
@@ -125,7 +125,7 @@ const LABS: readonly Lab[] = [
     prints: /restarting skein-worker to advertise 198.18.2.10/,
   },
   {
-    name: '[SET30] dual-stack names',
+    name: '[SET30] hosts with dual-stack names advertise their IPv4 addresses',
     async build({ laptop, onBoth }) {
       const enable = 'sysctl -qw net.ipv6.conf.all.disable_ipv6=0 net.ipv6.conf.all.forwarding=1';
       await laptop.sh(`${enable}; for n in 1 2; do ip address add 2001:db8:$n::1/64 dev to$n nodad; done
@@ -140,7 +140,7 @@ const LABS: readonly Lab[] = [
     prints: /advertises +198.18.1.10 \(SSH connects to 2001:db8:1::10\)/,
   },
   {
-    name: '[SET31] a VPN with a policy table and MTU 1280',
+    name: '[SET31] hosts that share a VPN with a policy table and MTU 1280 form a cluster over it',
     build: ({ onBoth }) =>
       onBoth(`ip link add vpn0 up mtu 1280 type vxlan id 1 remote 198.18.$2.10 dstport 41641
         ip address add 100.64.0.$1/32 dev vpn0
@@ -150,7 +150,7 @@ const LABS: readonly Lab[] = [
     prints: /shares a private network with the manager/,
   },
   {
-    name: '[SET34] ufw enabled',
+    name: '[SET34] set-up opens the cluster ports in ufw, only between the nodes',
     addsManager: true,
     // The rules for clients are the user's; those between the nodes are not.
     build: ({ onBoth }) =>

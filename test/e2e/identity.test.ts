@@ -142,7 +142,7 @@ describe('identity changes while a mixed cluster works', { skip: whyNoEngine() ?
     await working;
   });
 
-  test('the root rotates', async () => {
+  test('after a rotation of the root CA, the new root has signed every certificate', async () => {
     const old = await skein(['cluster', 'ca']);
     await skein(['cluster', 'ca', '--rotate']);
     const root = await skein(['cluster', 'ca']);

@@ -79,24 +79,30 @@ for (const kind of ['classic', 'containerd', '20.10'] as const) {
     await build();
     await skein('image push app');
 
-    await t.test('[IMG45] a changed layer, and a changed config alone', async () => {
-      await build();
-      await assertPushes('1 of 2');
-      await machine.run('docker', 'build', '--tag=app', '--label=a=b', '.');
-      await assertPushes('0 of 2');
-    });
+    await t.test(
+      '[IMG45] a push sends only the changed layer, and no layer if only the config has changed',
+      async () => {
+        await build();
+        await assertPushes('1 of 2');
+        await machine.run('docker', 'build', '--tag=app', '--label=a=b', '.');
+        await assertPushes('0 of 2');
+      },
+    );
 
-    await t.test('[IMG45] a layer that the engine has pushed, and the cluster lacks', async () => {
-      await machine.engine.docker('tag', 'app', 'kept');
-      await build();
-      const used = (await skein('image push --quiet app')).output.trim();
-      await skein(`service create --detach --name=user --replicas=0 ${used}`);
-      await skein('image prune --all');
-      await machine.engine.docker('tag', 'kept', 'app');
-      await assertPushes('1 of 2');
-    });
+    await t.test(
+      '[IMG45] a push sends a layer that the engine has pushed before and the cluster has pruned',
+      async () => {
+        await machine.engine.docker('tag', 'app', 'kept');
+        await build();
+        const used = (await skein('image push --quiet app')).output.trim();
+        await skein(`service create --detach --name=user --replicas=0 ${used}`);
+        await skein('image prune --all');
+        await machine.engine.docker('tag', 'kept', 'app');
+        await assertPushes('1 of 2');
+      },
+    );
 
-    await t.test('[IMG45] a deploy for two platforms', async () => {
+    await t.test('[IMG45] a deploy for two platforms sends only the changed layers', async () => {
       const web = { build: { context: '.', platforms: ['linux/amd64', 'linux/arm64'] } };
       machine.write('compose.yaml', JSON.stringify({ name: 'shop', services: { web } }));
       const deploy = 'stack deploy --detach --verbose';
@@ -116,12 +122,15 @@ for (const kind of ['classic', 'containerd', '20.10'] as const) {
     });
 
     if (kind === 'containerd') {
-      await t.test('[IMG45] an index with two platforms and attestations', async () => {
-        await build();
-        await skein('image push app');
-        await build('--platform=linux/arm64,linux/amd64', '--provenance=true');
-        await assertPushes('1 of 2');
-      });
+      await t.test(
+        '[IMG45] a push of an index with two platforms and attestations sends only the changed layer',
+        async () => {
+          await build();
+          await skein('image push app');
+          await build('--platform=linux/arm64,linux/amd64', '--provenance=true');
+          await assertPushes('1 of 2');
+        },
+      );
     }
 
     await t.test('[IMG46] an engine with another loopback gets no tag', async () => {

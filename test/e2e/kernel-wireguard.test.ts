@@ -108,7 +108,7 @@ async function checkNetwork(t: TestContext, lab: Lab, guest: VirtualMachine): Pr
     assert.equal(key, wireGuardKey(await lab.swarm.node(other.nodeId)));
     assert.ok(Number(received) > BYTES && Number(sent) > BYTES, `${received} and ${sent} bytes`);
   });
-  await t.test('it continues with new keys', async () => {
+  await t.test('traffic continues after the WireGuard keys are renewed', async () => {
     const [ownKey, peerKey] = [await wg('public-key'), await wg('peers')];
     await guest.setClock();
     await skein(lab, 'cluster', 'ca', '--rotate', '--detach');
@@ -119,7 +119,7 @@ async function checkNetwork(t: TestContext, lab: Lab, guest: VirtualMachine): Pr
     );
     await reaches(fromPeer, 'guest');
   });
-  await t.test('it continues while the worker is down', async () => {
+  await t.test('traffic continues while the worker is down', async () => {
     const address = await fromPeer('hostname -i');
     await guest.sh('kill -KILL $(cat /tmp/skein.pid)');
     await reaches(fromGuest, address);

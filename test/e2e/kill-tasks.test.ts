@@ -35,7 +35,7 @@ test('a killed task is replaced after its restart delay', async () => {
   await finish(cluster, serviceId);
 });
 
-test('containers: a killed one is replaced, and a killed worker goes on with them', async (t) => {
+test('a killed container is replaced, and a killed worker keeps its containers when it returns', async (t) => {
   const why = whyNoEngine();
   if (why !== undefined) return t.skip(why);
   using undo = new Undo();

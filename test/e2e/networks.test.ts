@@ -103,7 +103,7 @@ describe('a network of two machines', { skip: whyNoEngine() ?? false }, () => {
   if (!RUNS_LONG && defaultEngineVersion() === '20.10') return;
 
   longTest(
-    '[TUN4] they do so on when a worker is killed, and with one that comes then',
+    '[TUN4] containers still reach each other while a worker is killed, and reach a new one after its restart',
     async () => {
       const [web, db] = await Promise.all(['web', 'db'].map((name) => taskOf(name)));
       assert.ok(web !== undefined && db !== undefined);
@@ -179,7 +179,7 @@ describe('a network of two machines', { skip: whyNoEngine() ?? false }, () => {
     await reaches('one', api, 'store', store);
   });
 
-  test('[TUN4] nothing is left of them', async () => {
+  test('[TUN4] no bridge and no tunnel is left once the services are removed', async () => {
     for (const { id } of services) await lab.swarm.control.RemoveService({ serviceId: id });
     for (const name of NAMES) {
       const { namespace } = machine(name);

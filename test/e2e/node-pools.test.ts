@@ -155,7 +155,7 @@ describe('a pool on a node', { skip: whyNoEngine() ?? whyNoDisk('btrfs') }, () =
     await skein('node', 'pool', 'rm', 'b');
   });
 
-  test('[POOL5] one command makes it, and it is shown, grows and can be removed', async () => {
+  test('[POOL5] a pool is created with one command, and can be inspected, grown and removed', async () => {
     await refused(/cannot grow the pool of node a: it has no pool/, 'node', 'pool', 'grow', 'a');
     await refused(
       /is not on btrfs/,
@@ -176,7 +176,7 @@ describe('a pool on a node', { skip: whyNoEngine() ?? whyNoDisk('btrfs') }, () =
     assert.match(await skein('node', 'inspect', '--format=json', 'a'), /"pool":\{"kind":"file"/);
   });
 
-  test('[POOL1] [POOL4] only a new volume with copies starts in it, with the files of its image', async () => {
+  test('[POOL1] [POOL4] only a new volume with copies starts in the pool, with the files of its image', async () => {
     await deploy('plain', undefined);
     await deploy('shop', { copies: { count: 1, every: '1h' } });
     await skein('service', 'update', '--force', 'before_db');

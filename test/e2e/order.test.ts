@@ -125,7 +125,7 @@ services:
     healthcheck: { test: [CMD, test, -f, /tmp/answers], interval: 500ms, retries: 1000 }
 `;
 
-describe('services wait for others in containers too', { skip: whyNoEngine() ?? false }, () => {
+describe('containers start after their dependencies', { skip: whyNoEngine() ?? false }, () => {
   let lab: Lab;
 
   before(async () => {

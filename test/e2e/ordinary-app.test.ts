@@ -121,7 +121,7 @@ test('the ordinary application serves every upload through every node', { skip }
     await step('a deploy of one replica does not wait for the busy worker', 1, () =>
       deployWhileBusy(),
     );
-  await step('the API is scaled to three in the file', 3, async () => {
+  await step('scaling the API to three replicas in the file fails no upload', 3, async () => {
     await overrideServices(laptop, { api: { scale: 3 } });
     await withoutFailures(() => skein(...DEPLOY, ...SCALED, '--yes'));
   });
@@ -129,12 +129,16 @@ test('the ordinary application serves every upload through every node', { skip }
     await step('a deploy of three replicas does not wait either, and fails no upload', 3, () =>
       withoutFailures(() => deployWhileBusy(...SCALED)),
     );
-    await step('the node with the uploads is drained', 3, async () => {
-      const node = await home();
-      await skein('node', 'drain', node);
-      assert.notEqual(await home(), node);
-    });
-    await step('the API is scaled back', 1, () =>
+    await step(
+      'draining the node with the uploads moves them, and all are still served',
+      3,
+      async () => {
+        const node = await home();
+        await skein('node', 'drain', node);
+        assert.notEqual(await home(), node);
+      },
+    );
+    await step('scaling the API back to one replica fails no upload', 1, () =>
       withoutFailures(() => skein('service', 'scale', 'app_api=1')),
     );
   }
@@ -154,7 +158,7 @@ test('the ordinary application serves every upload through every node', { skip }
 
 const noCompose = skip ?? (!hasCompose() && NO_COMPOSE);
 
-longTest('it also runs under Docker Compose', { skip: noCompose }, async () => {
+longTest('the ordinary application runs under Docker Compose', { skip: noCompose }, async () => {
   using undo = new Undo();
   const images = ['node', 'nginx', 'postgres', 'redis'];
   const { laptop } = await bootLaptop(undo, new LabNetwork(undo), { stack: 'app', images });

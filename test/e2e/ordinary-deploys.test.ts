@@ -107,7 +107,7 @@ const skip = whyNoLaptop();
 
 for (const variant of [UPGRADED, ...(RUNS_LONG ? LONG_VARIANTS : [])]) {
   const { title, override, replicas, hasVolume, releases, isUpgraded = false } = variant;
-  test(`releases of the ordinary application's API: ${title}`, { skip }, async (t) => {
+  test(`the API's releases succeed or are rolled back: ${title}`, { skip }, async (t) => {
     using undo = new Undo();
     const lab = await bootLaptop(undo, new LabNetwork(undo), {
       stack: 'app',

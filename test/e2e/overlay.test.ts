@@ -88,7 +88,7 @@ describe('stock Docker Engines on one overlay network', { skip: whyNoEngine() ??
     await Promise.all([reaches(one, two), reaches(two, one)]);
   });
 
-  test('the same with an engine that joins after another manager took over', async () => {
+  test("an engine that joins after another manager took over reaches the other engines' containers", async () => {
     const place = await lab.replaceManager('successor');
     const third = await host(lab, place, 'three');
     for (const other of hosts) await Promise.all([reaches(third, other), reaches(other, third)]);

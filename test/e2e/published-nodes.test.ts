@@ -117,7 +117,7 @@ describe('published ports of three nodes', { skip: whyNoNodes() }, () => {
     });
   });
 
-  test('each answers, and a node without power costs no more than what went through it', async () => {
+  test('each node answers, and a node that loses power costs only the requests in flight through it', async () => {
     const service = await lab.swarm.createService({
       annotations: { name: 'web' },
       task: {

@@ -149,9 +149,16 @@ test(
       await host.write('/etc/docker/daemon.json', JSON.stringify(ENGINE));
     await hosts.onBoth('systemctl restart docker');
     await hosts.skein(`cluster init ssh://root@${SKEIN} --package=skein --timeout=3m`);
-    await t.test('default addresses', () => checkAddresses(hosts));
+    await t.test('a port with a default address admits the same clients as under Compose', () =>
+      checkAddresses(hosts),
+    );
     if (!RUNS_LONG) return;
-    await t.test('refusals', () => checkRefusals(hosts));
-    await t.test('DOCKER-USER', () => checkDockerUser(hosts));
+    await t.test('a deploy is refused if Skein cannot restrict a port as Compose does', () =>
+      checkRefusals(hosts),
+    );
+    await t.test(
+      'a port that DOCKER-USER restricts is a danger and a problem, until the advised rules are added',
+      () => checkDockerUser(hosts),
+    );
   },
 );

@@ -64,7 +64,7 @@ describe('docker swarm ca --rotate with nodes of Skein', { skip: why ?? false },
     assert.equal(root.verify([leaf], Date.now()), root.roots[0]);
   }
 
-  test('ends, twice in a row, and no task notices', async () => {
+  test('completes twice in a row, and restarts no task', async () => {
     const command = ['busybox', 'sleep', '100000'] as const;
     await engine.docker('service', 'create', ...FLAGS, '--name=web', '--replicas=2', ...command);
     const first = await running(2);

@@ -46,30 +46,39 @@ test('[RUN6] a run takes its service from the files', { skip: whyNoLaptop() }, a
     return result;
   }
 
-  await t.test('before the first deploy, which then finds what the run wrote', async () => {
-    const first = await run('run', '--rm', '--entrypoint=sh -c', 'web', 'echo photo >/uploads/a');
-    assert.match(first.stderr, /deploying app_cache first/);
-    assert.doesNotMatch(await skein('service', 'ls'), /app_web /);
-    await run('stack', 'deploy', '--timeout=3m');
-    assert.equal((await run('run', 'web', ...REPORT)).stdout, 'one, key of one, photo\n');
-  });
+  await t.test(
+    'a run works before the first deploy, which then finds what the run wrote',
+    async () => {
+      const first = await run('run', '--rm', '--entrypoint=sh -c', 'web', 'echo photo >/uploads/a');
+      assert.match(first.stderr, /deploying app_cache first/);
+      assert.doesNotMatch(await skein('service', 'ls'), /app_web /);
+      await run('stack', 'deploy', '--timeout=3m');
+      assert.equal((await run('run', 'web', ...REPORT)).stdout, 'one, key of one, photo\n');
+    },
+  );
 
-  await t.test('for a service of an inactive profile', async () => {
+  await t.test('a run works for a service of an inactive profile', async () => {
     assert.equal((await run('run', 'tools', 'ping')).stdout, 'PONG\n');
   });
 
-  await t.test('with --build, while the deployed service keeps its settings', async () => {
-    await laptop.write('compose.yaml', fileOf('two'));
-    const { stdout, stderr } = await run('run', '--build', 'web', ...REPORT);
-    assert.equal(stdout, 'two, key of two, photo\n');
-    assert.match(stderr, /the files differ from the deployed service: env: change WORD/);
-    assert.equal((await run('exec', 'web', ...REPORT)).stdout, 'one, key of one, photo\n');
-  });
+  await t.test(
+    "a run with --build uses the files' settings, while the deployed service keeps its own",
+    async () => {
+      await laptop.write('compose.yaml', fileOf('two'));
+      const { stdout, stderr } = await run('run', '--build', 'web', ...REPORT);
+      assert.equal(stdout, 'two, key of two, photo\n');
+      assert.match(stderr, /the files differ from the deployed service: env: change WORD/);
+      assert.equal((await run('exec', 'web', ...REPORT)).stdout, 'one, key of one, photo\n');
+    },
+  );
 
-  await t.test('but not if this machine lacks a variable', async () => {
-    await laptop.write('compose.yaml', fileOf('"$UNSET"').replace(/"key of .*"/, 'other'));
-    const { stdout, stderr } = await run('run', '--build', 'web', ...REPORT);
-    assert.equal(stdout, 'one, key of one, photo\n');
-    assert.match(stderr, /deployed variables and secrets, because this machine lacks UNSET/);
-  });
+  await t.test(
+    'a run uses the deployed variables and secrets if this machine lacks a variable',
+    async () => {
+      await laptop.write('compose.yaml', fileOf('"$UNSET"').replace(/"key of .*"/, 'other'));
+      const { stdout, stderr } = await run('run', '--build', 'web', ...REPORT);
+      assert.equal(stdout, 'one, key of one, photo\n');
+      assert.match(stderr, /deployed variables and secrets, because this machine lacks UNSET/);
+    },
+  );
 });

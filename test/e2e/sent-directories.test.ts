@@ -44,17 +44,20 @@ test('directories are sent, shared and updated', { skip: whyNoLaptop() }, async 
     return result.stdout.trim().replaceAll('\n', ' ');
   }
 
-  await t.test('[SENT1] [SENT5] a named user can use them', async () => {
-    await deploy();
-    const writes = 'echo mine | tee /conf/a /conf/b /state/row /conf/uploads/photo >/dev/null';
-    assert.equal(await inside('web', `${writes}; cat /conf/key; ls -A /usr/local/share`), '1');
-    assert.equal(await inside('reader', 'cat /conf/a /uploads/photo'), 'mine mine');
-    const sum = (await laptop.sh('md5sum <large.bin')).trim();
-    const script =
-      'ls -A /site | wc -l; md5sum </large.bin; test ! -e /.skein-archive; ! touch /site/x';
-    assert.equal(await inside('site', script), `302 ${sum}`);
-    assert.match(await deploy(), /nothing to change|up to date/);
-  });
+  await t.test(
+    "[SENT1] [SENT5] a container's named user can read and write the sent directories",
+    async () => {
+      await deploy();
+      const writes = 'echo mine | tee /conf/a /conf/b /state/row /conf/uploads/photo >/dev/null';
+      assert.equal(await inside('web', `${writes}; cat /conf/key; ls -A /usr/local/share`), '1');
+      assert.equal(await inside('reader', 'cat /conf/a /uploads/photo'), 'mine mine');
+      const sum = (await laptop.sh('md5sum <large.bin')).trim();
+      const script =
+        'ls -A /site | wc -l; md5sum </large.bin; test ! -e /.skein-archive; ! touch /site/x';
+      assert.equal(await inside('site', script), `302 ${sum}`);
+      assert.match(await deploy(), /nothing to change|up to date/);
+    },
+  );
 
   if (RUNS_LONG) {
     const isOnFirst = (await skein('service', 'ps', 'web')).includes(' h1 ');

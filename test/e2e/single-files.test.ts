@@ -73,13 +73,16 @@ test('single files are sent and protected', { skip: whyNoLaptop() }, async (t) =
     },
   );
 
-  await t.test('[RUN2] a one-off command cannot write to it meanwhile', async () => {
-    const words = ['run', '--entrypoint', 'sh', 'app_web', '--', '-c', 'echo run >>/data/app.db'];
-    assert.match((await laptop.try('./skein', ...words)).stderr, /Read-only file system/);
-  });
+  await t.test(
+    '[RUN2] a one-off command cannot write to the database of a running service',
+    async () => {
+      const words = ['run', '--entrypoint', 'sh', 'app_web', '--', '-c', 'echo run >>/data/app.db'];
+      assert.match((await laptop.try('./skein', ...words)).stderr, /Read-only file system/);
+    },
+  );
 
   await t.test(
-    '[REM30] neither a local run nor a checkout without the files replaces them',
+    '[REM30] neither a local run nor a checkout without the sent files replaces them',
     async () => {
       await laptop.sh('echo local >>app.db');
       assert.match(await deploy(fileOf(2)), /held back/);
@@ -103,9 +106,12 @@ test('single files are sent and protected', { skip: whyNoLaptop() }, async (t) =
     await laptop.sh('echo a=1 >app.ini');
   });
 
-  await t.test('[REM31] their owner can use them in a container that starts as root', async () => {
-    assert.equal(await inside('web', 'echo b=2 >>/app.ini; cat /key', '1234'), 'secret');
-  });
+  await t.test(
+    '[REM31] the owner of sent files can use them in a container that starts as root',
+    async () => {
+      assert.equal(await inside('web', 'echo b=2 >>/app.ini; cat /key', '1234'), 'secret');
+    },
+  );
 
   await t.test('[REM32] the advice for a large database works', async () => {
     const refusal = await deploy(fileOf(3, '"./large.db:/large.db"'), 1);

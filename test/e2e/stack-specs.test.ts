@@ -34,7 +34,7 @@ import { until } from '../support/until.ts';
 const NAME = 'shop';
 const around = { environment: VARIABLES, readFile: (path: string) => readFileSync(path) };
 
-describe('stacks, beside Docker', { skip: whyNoEngine() ?? false }, () => {
+describe('Skein and Docker store the same specs', { skip: whyNoEngine() ?? false }, () => {
   const undo = new Undo();
   let engine: DockerEngine;
   let swarm: Swarm;
@@ -138,7 +138,7 @@ describe('stacks, beside Docker', { skip: whyNoEngine() ?? false }, () => {
     });
   }
 
-  test('every key that Docker honours', async () => {
+  test('a file with every key that Docker honors gives the same specs', async () => {
     const folder = mkdtempSync(join(directory, 'stack-'));
     const path = join(folder, 'every-key.yaml');
     copyFileSync(join(import.meta.dirname, '..', 'support', 'every-key.yaml'), path);
@@ -146,7 +146,7 @@ describe('stacks, beside Docker', { skip: whyNoEngine() ?? false }, () => {
     await sameOfBoth([path], []);
   });
 
-  test('[TKO6] recent keys and sparse settings', async () => {
+  test('[TKO6] Skein changes nothing after Docker has deployed recent keys and sparse settings', async () => {
     await unchangedAfterDocker(
       [join(import.meta.dirname, '..', 'support', 'recent-keys.yaml')],
       [],

@@ -106,7 +106,7 @@ describe('stacks', { timeout: 600_000 }, () => {
 
   for (const stack of STACKS) {
     const { files, profiles = [], refusal } = stack;
-    test(files.join(' and '), async () => {
+    test(`${files.join(' and ')}: can be deployed twice and removed, or is refused`, async () => {
       const [first, ...others] = layOut(stack, join(cluster.directory, files[0])).map((path) => ({
         path,
         bytes: readFileSync(path),
@@ -126,7 +126,7 @@ describe('stacks', { timeout: 600_000 }, () => {
     });
   }
 
-  test('what a cluster file has brought goes as a stack too', async () => {
+  test('the objects of a cluster file are deployed and removed as a stack', async () => {
     const text = `
 name: shop
 networks: { back: }

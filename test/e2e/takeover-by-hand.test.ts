@@ -29,7 +29,7 @@ async function containersOf(engine: DockerEngine): Promise<readonly string[]> {
 }
 
 const skip = whyNoEngine() ?? false;
-test('a swarm keeps its objects and containers', { skip }, async () => {
+test('a swarm that is taken over by hand keeps its objects and containers', { skip }, async () => {
   using undo = new Undo();
   const directory = mkdtempSync(join(tmpdir(), 'skein-by-hand-'));
   undo.add(`remove ${directory}`, () => rmSync(directory, { recursive: true, force: true }));

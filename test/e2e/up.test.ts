@@ -116,7 +116,7 @@ describe('skein up', { timeout: 600_000 }, () => {
       .toSorted();
   }
 
-  longTest('detached: up, up again, changed, down, up again, purged', async () => {
+  longTest('--detach can be repeated with changes, stopped and purged', async () => {
     const up = ['up', file, '--detach', '--executor', 'process', '--timeout', '60s'];
     const first = await run(up);
     assert.match(first.stderr, /task executor: process \(set by --executor\)/);
@@ -153,7 +153,7 @@ describe('skein up', { timeout: 600_000 }, () => {
   });
 
   longTest(
-    'of a Compose file that comes up which can run, and each other service says what it needs',
+    'starts the services of a Compose file that can run, and says what each other service needs',
     async () => {
       const web = 'restart: always, image: busybox, command: sleep 1000';
       const up = ['up', '--detach', '--executor', 'process', file];

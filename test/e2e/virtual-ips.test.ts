@@ -242,7 +242,7 @@ describe('virtual IPs', { skip: whyNoEngine() ?? false }, () => {
   );
 
   longTest(
-    "[VIP11] it is also reset if the host dies while the client's worker is stopped",
+    "[VIP11] a waiting connection is reset if its host dies while the client's worker is stopped",
     async () => {
       await waitOnHostB();
       const { id } = await lab.swarm.readyNode('b', TIMEOUT_MS);

@@ -284,7 +284,7 @@ describe('a busy database and its volume', { skip: whyNoShop() ?? false }, () =>
   );
 
   for (const killed of ['source', 'target'] as const) {
-    longStep(`the ${killed} is killed in the final pass`, async () => {
+    longStep(`a move loses no row if the ${killed} is killed in the final pass`, async () => {
       const { home, other } = await ends();
       const worker = killed === 'source' ? home : other;
       await holdingPass(
@@ -303,7 +303,7 @@ describe('a busy database and its volume', { skip: whyNoShop() ?? false }, () =>
     });
   }
 
-  longStep('the leader is killed in the final pass', async () => {
+  longStep('a move completes if the leader is killed in the final pass', async () => {
     const { other } = await ends();
     await holdingPass(
       () => beginMove(other),
@@ -314,7 +314,7 @@ describe('a busy database and its volume', { skip: whyNoShop() ?? false }, () =>
     assert.equal((await ends()).home, other);
   });
 
-  longStep('it moves to a Docker Engine with a companion, and back', async () => {
+  longStep('the volume moves to a Docker Engine with a companion, and back', async () => {
     const { home } = await ends();
     const { engine } = docker;
     const { worker: token } = (await lab.swarm.cluster()).rootCa.joinTokens;

@@ -29,7 +29,7 @@ const entry = (index: number): Entry => Entry.create({ index, term: 1 });
 const save = (log: DurableLog, index: number): Promise<void> =>
   log.save({ hardState: null, snapshot: null, entries: [entry(index)], mustSync: true });
 
-test('what was acknowledged survives every crash, what was not survives some', async () => {
+test('on the simulated disk, acknowledged writes survive every crash, and other writes survive some', async () => {
   const lengths = new Set<number>();
   for (let seed = 0n; seed < 40n; seed += 1n) {
     const world = new World(seed);
@@ -50,7 +50,7 @@ test('what was acknowledged survives every crash, what was not survives some', a
   );
 });
 
-test('a full disk refuses, and goes on where it was when there is room', async () => {
+test('a full simulated disk refuses writes, and accepts them again when there is room', async () => {
   const world = new World(1n);
   const disk = new SimulatedDisk(world);
   disk.full = true;

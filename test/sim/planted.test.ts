@@ -64,7 +64,7 @@ async function find(t: TestContext, mode: Mode, name: string, { seed }: Bug): Pr
 }
 
 for (const [name, bug] of Object.entries(BUGS)) {
-  longTest(`a planted bug is found by what becomes of it: ${bug.what}`, (t) =>
+  longTest(`a planted bug is found by its outcomes alone: ${bug.what}`, (t) =>
     find(t, '--only-outcomes', name, bug),
   );
 }

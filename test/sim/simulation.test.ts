@@ -22,7 +22,7 @@ const REGRESSIONS: readonly (readonly [seed: bigint, found: string])[] = [
 ];
 
 for (const [seed, found] of REGRESSIONS) {
-  test(`seed ${seed}: ${found}`, async () => {
+  test(`seed ${seed} no longer finds this bug: ${found}`, async () => {
     const { failure } = await playSeed(seed);
     assert.equal(failure, null);
   });
@@ -37,7 +37,7 @@ const SLOW: ReadonlySet<string> = new Set([
   'snapshotCrashes',
 ]);
 
-test('many seeds: safe under faults, linearizable, and together again after them', async () => {
+test('many seeds: raft is safe and linearizable under faults, and converges after them', async () => {
   const total = new Map<string, number>();
   for (let seed = 1n; seed <= SEEDS; seed += 1n) {
     const { failure, counts } = await playSeed(seed);
@@ -60,7 +60,7 @@ async function trace(seed: bigint): Promise<readonly [string, string]> {
   return [digest, lines.join('\n')];
 }
 
-test('the same seed gives the same run, to the byte; another seed another', async () => {
+test('the same seed gives the same raft simulation to the byte, and another seed does not', async () => {
   const first = await trace(7n);
   assert.deepEqual(await trace(7n), first);
   assert.notEqual((await trace(8n))[0], first[0]);

@@ -15,11 +15,15 @@ const REMOVE: Step = { kind: 'remove' };
 
 for (const [fine, name, operations] of [
   [true, 'nothing happened', []],
-  [true, 'one after the other', [op(1, 2, create('a')), op(3, 4, read('a'))]],
+  [true, 'a read after a write sees it', [op(1, 2, create('a')), op(3, 4, read('a'))]],
   [true, 'a read beside a write sees either', [op(1, 5, create('a')), op(2, 3, read(null))]],
   [true, 'a read beside a write sees either', [op(1, 5, create('a')), op(2, 3, read('a'))]],
   [false, 'a stale read', [op(1, 2, create('a')), op(3, 4, read(null))]],
-  [false, 'back in time', [op(1, 9, create('a')), op(2, 3, read('a')), op(4, 5, read(null))]],
+  [
+    false,
+    'a later read sees an earlier state',
+    [op(1, 9, create('a')), op(2, 3, read('a')), op(4, 5, read(null))],
+  ],
   [true, 'a lost answer, done', [op(1, Infinity, create('a')), op(3, 4, read('a'))]],
   [true, 'a lost answer, not done', [op(1, Infinity, create('a')), op(3, 4, read(null))]],
   [
@@ -49,14 +53,14 @@ for (const [fine, name, operations] of [
   });
 }
 
-test('each cell is judged by itself, and the one that is wrong is named', () => {
+test('the linearizability check judges each key separately, and names the wrong one', () => {
   const other = { ...op(3, 4, read(null)), key: 'other' };
   assert.equal(findViolation([op(1, 2, create('a')), other]), null);
   const stale = { ...op(3, 4, read('never written')), key: 'other' };
   assert.deepEqual(findViolation([op(1, 2, create('a')), stale]), [stale]);
 });
 
-test('of a violation the end is told, and nothing that came later', () => {
+test('the report of a linearizability violation ends with the offending operation', () => {
   const stale = op(5, 6, read('a'));
   const history = [op(1, 2, create('a')), op(3, 4, set('b')), stale, op(7, 8, read('b'))];
   assert.deepEqual(endOfViolation(history).at(-1), stale);
@@ -81,7 +85,7 @@ function nextStep(random: Random, state: State, value: string): Step {
   return [update(state, value), set(value), REMOVE][random.below(3)] ?? REMOVE;
 }
 
-test('what went one after the other is linearizable, and is not once a read is falsified', () => {
+test('a sequential history is linearizable, and is not once a read is falsified', () => {
   for (let seed = 1n; seed <= 60n; seed += 1n) {
     const random = new Random(seed);
     const history = trueHistory(random, 80);

@@ -57,7 +57,7 @@ test('every message and field stands in the schema with its number, type and lab
   assert.deepEqual(ours.toSorted(), wanted.toSorted());
 });
 
-test('messages without fields stand in the schema, and what is ours alone stands apart', () => {
+test("the schema has exactly SwarmKit's messages, even those without fields, apart from Skein's own", () => {
   const wanted = new Set(rows.filter((r) => r['kind'] !== 'enum').map((r) => r['message'] ?? ''));
   const names = swarmkits(MESSAGES).map(([name]) => name);
   assert.deepEqual(names.toSorted(), [...wanted].toSorted());
@@ -90,7 +90,7 @@ test('every call stands in the schema with its messages, streaming and roles', (
   assert.deepEqual(ours.toSorted(), wanted.toSorted());
 });
 
-test('only managers may call what is ours alone, but for what each session tells a worker too', () => {
+test("only managers may call Skein's own RPCs, except FindManagers, which workers may call too", () => {
   const { path: findManagers } = SERVICES.Operations.FindManagers;
   const ours = [SERVICES.Operations, SERVICES.Replication].flatMap((service) =>
     Object.values(service),

@@ -29,14 +29,17 @@ test('many seeds: what a leader runs is right under faults, and comes to rest af
   }
 });
 
-longTest('a few seeds that follow the seed of the test run', async (t) => {
-  const first = SEEDS + (TEST_SEED - 1n) * RANDOM_SEEDS + 1n;
-  t.diagnostic(`npm run sim -- --leader --seeds ${RANDOM_SEEDS} --from ${first}`);
-  for (let seed = first; seed < first + RANDOM_SEEDS; seed += 1n) {
-    const { failure } = await play(seed);
-    assert.equal(failure, null, `npm run sim -- --leader --seed ${seed}: ${failure?.message}`);
-  }
-});
+longTest(
+  "the leader simulation passes a few seeds that are derived from the test run's seed",
+  async (t) => {
+    const first = SEEDS + (TEST_SEED - 1n) * RANDOM_SEEDS + 1n;
+    t.diagnostic(`npm run sim -- --leader --seeds ${RANDOM_SEEDS} --from ${first}`);
+    for (let seed = first; seed < first + RANDOM_SEEDS; seed += 1n) {
+      const { failure } = await play(seed);
+      assert.equal(failure, null, `npm run sim -- --leader --seed ${seed}: ${failure?.message}`);
+    }
+  },
+);
 
 async function trace(seed: bigint): Promise<readonly [string, string]> {
   const lines: string[] = [];
@@ -44,8 +47,11 @@ async function trace(seed: bigint): Promise<readonly [string, string]> {
   return [digest, lines.join('\n')];
 }
 
-longTest('the same seed gives the same run, to the byte; another seed another', async () => {
-  const first = await trace(7n);
-  assert.deepEqual(await trace(7n), first);
-  assert.notEqual((await trace(8n))[0], first[0]);
-});
+longTest(
+  'the same seed gives the same leader simulation to the byte, and another seed does not',
+  async () => {
+    const first = await trace(7n);
+    assert.deepEqual(await trace(7n), first);
+    assert.notEqual((await trace(8n))[0], first[0]);
+  },
+);

@@ -26,6 +26,6 @@ test('[PAT4][PAT5][PAT7][PAT9][PAT11][PAT12][PAT20] each outage of a patch was i
     assert.ok(total.has(what), `"${what}" never happened: too little was tried`);
 });
 
-longTest('a seed repeats itself', async () => {
+longTest('the same seed gives the same run of the patch simulation', async () => {
   assert.equal((await playSeed(1n)).digest, (await playSeed(1n)).digest);
 });

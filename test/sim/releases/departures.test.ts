@@ -63,10 +63,15 @@ for (const { tag, atomic, ...expected } of CASES) {
     }
   };
 
-  test(`[RLS13] ${name}: the client ends after each write`, () => endAfterCalls(false));
-  longTest(`[RLS13] ${name}: the client ends after each call`, () => endAfterCalls(true));
-  test(`[RLS13] ${name}: an election, with and without a client`, () => electAt([7000]));
-  longTest(`[RLS13] ${name}: an election at any time`, () =>
+  test(`[RLS13] a release of ${name} has the same outcome if its client ends after any write`, () =>
+    endAfterCalls(false));
+  longTest(
+    `[RLS13] a release of ${name} has the same outcome if its client ends after any call`,
+    () => endAfterCalls(true),
+  );
+  test(`[RLS13] a release of ${name} has the same outcome after an election, with and without a client`, () =>
+    electAt([7000]));
+  longTest(`[RLS13] a release of ${name} has the same outcome after an election at any time`, () =>
     electAt(Array.from({ length: 15 }, (_, at) => 100 + at * 2100)),
   );
 }

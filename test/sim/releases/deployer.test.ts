@@ -165,7 +165,7 @@ async function underLock() {
   return { shop, nodes, connect, ci, admin, old, update, plain, remove };
 }
 
-test('[TOK32] the right outlasts several updates, scaling and a leader, and covers a rollback', async () => {
+test("[TOK32] a deployer's right to restore a replaced spec outlasts updates, scaling and an election, and covers a rollback", async () => {
   const { shop, nodes, ci, admin, old, update, plain } = await underLock();
   const serviceId = stored(shop, 'api').id;
   await nodes.during(admin.operator.ScaleService({ serviceId, replicas: 2 }));
@@ -265,7 +265,7 @@ const REFUSED: Readonly<Record<string, (locked: Locked) => Promise<unknown>>> = 
 };
 
 for (const [title, attempt] of Object.entries(REFUSED)) {
-  test(`[TOK32] [RLS125] is refused: ${title}`, async () => {
+  test(`[TOK32] [RLS125] a deployer may not restore a replaced spec: ${title}`, async () => {
     const locked = await underLock();
     await assert.rejects(attempt(locked), DENIED);
     const spec = locked.nodes.service('shop_api')?.spec;

@@ -39,7 +39,7 @@ test('[MNG200] [MNG9] a service that fails in a first deploy runs once, and once
   }
 });
 
-test('[MNG200] one with restart or a port is tried again, and so is one whose dependency is starting', async () => {
+test('[MNG200] a failed service is restarted if it has a restart policy, a port or a dependency that is starting', async () => {
   for (const more of [{ restart: 'on-failure' }, { expose: [80] }, { depends_on: ['api'] }]) {
     const shop = new Shop(1n);
     const starts = countStarts(shop);
@@ -59,7 +59,7 @@ async function returns(shop: Shop, err?: string): Promise<boolean> {
   return shop.running.includes('worker:1');
 }
 
-test('[MNG200] [MNG9] a failure long after the deploy is final too, also after a reboot, until the next deploy', async () => {
+test('[MNG200] [MNG9] a service without a restart policy that fails long after its deploy stays down until the next one, even if a reboot had restarted it', async () => {
   for (const more of [{}, { depends_on: ['api'] }]) {
     const services = { api: api('1'), worker: { ...WORKER, ...more } };
     const shop = await Shop.open(services);

@@ -63,7 +63,7 @@ test('[RLS21] a rollback does not stop a service that was stopped during its rel
   assert.deepEqual(shop.running, ['api:1', 'web:2']);
 });
 
-test('[RLS21] [RLS18] neither does the undo of two failed releases, nor --atomic', async () => {
+test('[RLS21] [RLS18] neither the undo of two failed releases nor --atomic stops a service that was stopped during its release', async () => {
   for (const atomic of [false, true]) {
     const shop = await shopWithStop();
     const paused = { ...api('crash'), deploy: { update_config: { failure_action: 'pause' } } };

@@ -774,7 +774,7 @@ test('[LEASE18] [LEASE20] a volume stays while its writer runs, with a problem t
 });
 
 for (const maxLoss of [900, 120]) {
-  test(`[LEASE7] [LEASE20] once that writer has ended, the volume fails over unless its copy is older than ${maxLoss} s`, async () => {
+  test(`[LEASE7] [LEASE20] once a writer without its daemon has ended, the volume fails over unless its copy is older than ${maxLoss} s`, async () => {
     const { cluster, lab, home } = await armed({ maxLoss });
     answerWithoutDaemons(lab);
     stopDaemon(lab, home);

@@ -73,7 +73,7 @@ async function setRsync(cluster: MovingCluster, hasRsync: boolean): Promise<void
   await cluster.pass(20);
 }
 
-test('[PRB21] an obstacle lasts until it is gone, and not until the next copy', async () => {
+test('[PRB21] a failed copy stays listed until its obstacle is gone, and not until the next copy', async () => {
   const cluster = await withCopy();
   await setRsync(cluster, false);
   assert.ok((await evidenceMs(cluster, 130)) >= ALERT_DELAY_MS);
@@ -81,7 +81,7 @@ test('[PRB21] an obstacle lasts until it is gone, and not until the next copy', 
   assert.equal(copyFailed(cluster), undefined);
 });
 
-test("[PRB21] a failure ends with the removal of the volume's node", async () => {
+test("[PRB21] a failed copy is no longer listed once the volume's node is removed", async () => {
   for (const isAttempt of [false, true]) {
     const cluster = await withCopy();
     const home = cluster.home();

@@ -74,7 +74,7 @@ async function checkTidy(cluster: MovingCluster): Promise<void> {
 
 for (const [name, step] of Object.entries(STEPS)) {
   for (const victim of VICTIMS) {
-    test(`[VMOV1] [VMOV2] [VMOV3] [VMOV4] the ${victim} of a drain dies in ${name}`, async () => {
+    test(`[VMOV1] [VMOV2] [VMOV3] [VMOV4] a drain still moves the volume if its ${victim} dies in ${name}`, async () => {
       for (const death of DEATHS) {
         const cluster = await MovingCluster.withDb();
         const source = cluster.home();
@@ -154,7 +154,7 @@ const copyOf = (cluster: MovingCluster): string => {
 };
 
 for (const victim of VICTIMS) {
-  test(`[VMOV7] the ${victim} dies while a copy is sent`, async () => {
+  test(`[VMOV7] the previous copy counts, and a newer one follows, if the ${victim} dies while a copy is sent`, async () => {
     for (const death of DEATHS) {
       const cluster = await withCopy();
       await cluster.until('a copy begins', () => cluster.record().copyRun !== undefined);
@@ -173,7 +173,7 @@ for (const victim of VICTIMS) {
   });
 
   for (const [name, step] of Object.entries({ COPYING, SWAPPING })) {
-    test(`[VMOV9] [VMOV10] the ${victim} of a failover dies in ${name}`, async () => {
+    test(`[VMOV9] [VMOV10] a failover can complete, and keeps the old data, if its ${victim} dies in ${name}`, async () => {
       for (const death of DEATHS) {
         const cluster = await withCopy();
         const home = cluster.home();
@@ -199,7 +199,7 @@ for (const victim of VICTIMS) {
   }
 
   for (const [name, step] of Object.entries({ COPYING, STOPPING, SWAPPING })) {
-    test(`[VMOV11] the ${victim} of a restore dies in ${name}`, async () => {
+    test(`[VMOV11] a restore completes or leaves the volume on its node if its ${victim} dies in ${name}`, async () => {
       const cluster = await MovingCluster.withDb();
       const source = cluster.home();
       const target = cluster.others()[0] ?? assert.fail();

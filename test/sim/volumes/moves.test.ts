@@ -344,7 +344,7 @@ test('[VMOV131] after a move to the standby, the source becomes the standby, and
   }
 });
 
-test("[VMOV131] the source also becomes the standby if one of the task's volumes is empty", async () => {
+test("[VMOV131] after a move to the standby, the source becomes the standby even if one of the task's volumes is empty", async () => {
   for (const empty of ['data', 'logs']) {
     const cluster = await MovingCluster.withDb({ also: 'logs' }, 1n, 5);
     cluster.keptEmpty.add(empty);

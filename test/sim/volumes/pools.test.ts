@@ -96,7 +96,7 @@ test('[VMOV13] [VMOV30] a revert returns to the data outside the pool', async ()
 });
 
 for (const [name, step] of Object.entries({ COPYING, STOPPING, FINAL, SWAPPING })) {
-  test(`[VMOV1] [VMOV30] the node or the leader dies in ${name} of a move into the pool`, async () => {
+  test(`[VMOV1] [VMOV30] a move into the pool completes or fails cleanly if the node or the leader dies in ${name}`, async () => {
     for (const [victim, seconds] of [
       ['node', 2],
       ['node', 70],

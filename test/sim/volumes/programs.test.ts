@@ -30,7 +30,7 @@ for (const [version, expected] of [
   [undefined, /has 1000B free, and needs/],
   ['0.12.1', /restic 0\.12\.1 is too old, and Skein needs 0\.14\.0 or newer; install a/],
 ] as const) {
-  test(`[PRG6] a restore of a sparse volume to a node with restic ${version ?? 'of unknown version'}`, async () => {
+  test(`[PRG6] a restore of a sparse volume checks the version and the room of a node with restic ${version ?? 'of unknown version'}`, async () => {
     const { cluster, nodeId } = await withTarget('restic', version);
     const snapshot = VolumeSnapshot.create({ id: 'restored', bytes: 9000, holeBytes: 8900 });
     const restore = { recordId: cluster.record().id, snapshot, dataAt: undefined, nodeId };

@@ -52,7 +52,7 @@ async function open(options: Options = APP, nodes = 3, historyLimit = 5) {
   return { cluster, deploy, running, crash, keepsFiles };
 }
 
-test('[SVC150] a crash keeps the files, also beside emptier nodes and without a history', async () => {
+test("[SVC150] a task keeps its container's files after a crash, also beside emptier nodes and without a history", async () => {
   const { cluster, running, crash, keepsFiles } = await open(APP, 3, 0);
   const constraints = [`node.id==${running().engine.id}`];
   await cluster.deploy('busy', { mounts: [], replicas: 4, constraints });
@@ -63,7 +63,7 @@ test('[SVC150] a crash keeps the files, also beside emptier nodes and without a 
   assert.equal(tasks.length, 1);
 });
 
-test('[SVC150] so does a second failure before the next task has started', async () => {
+test("[SVC150] a task keeps its container's files after a second failure before the next task has started", async () => {
   const { cluster, running, crash, keepsFiles } = await open(APP, 1, 0);
   const { engine } = running();
   const crashTwice = async () => {
@@ -75,7 +75,7 @@ test('[SVC150] so does a second failure before the next task has started', async
   assert.equal(await keepsFiles(crashTwice), true);
 });
 
-test('[SVC150] so does a reboot, for a replicated and a global service', async () => {
+test("[SVC150] a task keeps its container's files after a reboot, in a replicated and a global service", async () => {
   for (const replicas of [1, 'global'] as const) {
     const { cluster, running, keepsFiles } = await open({ ...APP, replicas }, 1);
     const { engine } = running();
@@ -88,7 +88,7 @@ test('[SVC150] so does a reboot, for a replicated and a global service', async (
   }
 });
 
-test("[SVC150] an update does not, nor does a crash with Swarm's defaults", async () => {
+test("[SVC150] a task loses its container's files in an update, and in a crash with Swarm's defaults", async () => {
   const { deploy, crash, keepsFiles } = await open();
   assert.equal(await keepsFiles(() => deploy({ image: 'next' })), false);
   assert.equal(await keepsFiles(crash), true);

@@ -140,7 +140,7 @@ test('[VOL3] the next task waits for the last writer, however long that takes to
   assert.equal(home.running[0]?.task.id, cluster.wanted('db')[0]?.id);
 });
 
-test('[VOL3] so does the task of a service that was removed while its node was cut off', async () => {
+test('[VOL3] a new task waits for the writer of a service that was removed while its node was cut off', async () => {
   const { cluster, deploy, pass, home } = await withDb();
   home.isCutOff = true;
   await pass(60);

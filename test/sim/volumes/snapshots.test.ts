@@ -158,9 +158,12 @@ async function playSeeds(count: bigint): Promise<void> {
 test('[VMOV55] [VMOV56] no fault makes a copy unknown, and a store that goes back loses none', () =>
   playSeeds(4n));
 
-longTest('[VMOV55] [VMOV56] the same with many seeds', () => playSeeds(60n));
+longTest(
+  '[VMOV55] [VMOV56] many seeds: no fault makes a copy unknown, and a store that goes back loses none',
+  () => playSeeds(60n),
+);
 
-test('[VMOV57] [BAK86] the command of the problem takes the copies of all volumes, and ends both problems', async () => {
+test('[VMOV57] [BAK86] the advised revert takes the unknown copies of all volumes, and ends the problems of unknown copies and backups', async () => {
   const cluster = await withCopies();
   const lost = await goBack(cluster);
   cluster.home().revive();

@@ -84,7 +84,7 @@ for (const [history, steps] of Object.entries(HISTORIES)) {
   });
 }
 
-test('[SPLIT1] [SPLIT2] what a user has asked for is no problem', async () => {
+test('[SPLIT1] [SPLIT2] separate data that a user has asked for is not listed as a problem', async () => {
   const { cluster, deploy, problems, accept } = await open();
   await deploy('cache', { volume: 'cache', replicas: 3 });
   await accept();

@@ -73,7 +73,7 @@ async function open() {
   };
 }
 
-test('[DATA7] [VMOV14] they start together, and stay so through a move, a drain and a failover', async () => {
+test("[DATA7] [VMOV14] the volumes under a stack's copies start on one node, and stay together through a move, a drain and a failover", async () => {
   const { cluster, protect, deploy, together } = await open();
   await protect();
   await deploy();
@@ -112,7 +112,7 @@ test('[VMOV54] a group without room names its largest volume, and the setting th
   }
 });
 
-test('[VMOV14] a restore after the loss of their node brings them to one node', async () => {
+test("[VMOV14] a restore brings a stack's volumes to one node after the loss of their node", async () => {
   const { cluster, protect, deploy, together } = await open();
   await protect();
   await deploy();

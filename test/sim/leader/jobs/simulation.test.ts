@@ -37,6 +37,6 @@ test("[CRT6] [CRT7] [ALR4] [BAK10] [BAK22] [BAK84] [BAK121] [IMG8] [REG3] [REG6]
   assert.deepEqual(new Set(COVERED).difference(tried), new Set());
 });
 
-test('the same seed gives the same run', async () => {
+test('the same seed gives the same run of the job simulation', async () => {
   assert.equal((await playSeed(1n)).digest, (await playSeed(1n)).digest);
 });

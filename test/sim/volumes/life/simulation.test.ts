@@ -62,6 +62,6 @@ test('[VOL5] [VOL13] [BIND39] [BIND40] [BIND41] [VMOV120] [VAPI72] [VAPI75] [BAK
     assert.ok(total.has(what), `"${what}" never happened: too little was tried`);
 });
 
-longTest('a seed repeats itself', async () => {
+longTest('the same seed gives the same run of the volume life simulation', async () => {
   assert.equal((await playSeed(1n)).digest, (await playSeed(1n)).digest);
 });
