@@ -16,7 +16,7 @@ const stage = (log: string[], name: string, fails = false): Component => ({
   },
 });
 
-test('[MGR1] what starts in order stops in reverse', async () => {
+test('[MGR1] components start in order, and stop in reverse order', async () => {
   const log: string[] = [];
   {
     await using all = await startAll([stage(log, 'a'), stage(log, 'b')], GOES_ON, silentLog);
@@ -25,7 +25,7 @@ test('[MGR1] what starts in order stops in reverse', async () => {
   assert.deepEqual(log, ['+a', '+b', '-b', '-a']);
 });
 
-test('[MGR1] a failed start undoes the earlier ones', async () => {
+test('[MGR1] a component that fails to start stops the components before it', async () => {
   const log: string[] = [];
   await assert.rejects(
     startAll([stage(log, 'a'), stage(log, 'b', true), stage(log, 'c')], GOES_ON, silentLog),
@@ -34,7 +34,7 @@ test('[MGR1] a failed start undoes the earlier ones', async () => {
   assert.deepEqual(log, ['+a', '-a']);
 });
 
-test('[MGR1] what is over before all has started starts no further, and undoes the earlier ones', async () => {
+test('[MGR1] an aborted start-up starts no further component, and stops the started ones', async () => {
   const log: string[] = [];
   const over = new AbortController();
   const ends: Component = { ...stage(log, 'b'), start: () => over.abort(new Error('over')) };

@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { DescriptorWatch } from './descriptors.ts';
 import { descriptorLimit } from '../../../shared/host/descriptor-limit.ts';
 
-test('that descriptors run out is told once, with the numbers', () => {
+test('a shortage of file descriptors is logged once, with the count and the limit', () => {
   assert.ok(descriptorLimit() > 0);
   const printed: string[] = [];
   const limit = 400;

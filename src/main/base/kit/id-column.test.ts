@@ -10,7 +10,7 @@ const anyId = fc.oneof(
 );
 const anyStep = fc.tuple(fc.constantFrom('set', 'get', 'delete', 'is'), anyNumber, anyId);
 
-test('a column holds what a map holds, whichever ids it has at hand', async () => {
+test('an ID column behaves like a map, whichever IDs are in its cache', async () => {
   await fc.assert(
     fc.property(fc.array(anyStep, { minLength: 100, maxLength: 200 }), (steps) => {
       const column = new IdColumn(2);
@@ -29,7 +29,7 @@ test('a column holds what a map holds, whichever ids it has at hand', async () =
   );
 });
 
-test('ids beyond those at hand take 26 bytes each', () => {
+test('IDs that do not fit into the cache of an ID column take 26 bytes each', () => {
   const column = new IdColumn(4096);
   for (let number = 0; number < 3 * 4096; number += 1) column.set(number, `task${number}`);
   assert.equal(column.allocatedBytes, 2 * 4096 * 26);

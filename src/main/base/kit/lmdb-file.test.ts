@@ -27,7 +27,7 @@ async function fill(path: string, random: Random, check: () => void): Promise<vo
   await root.close();
 }
 
-test('what LMDB writes is sound after each commit; cut, or changed where it matters, it is not', async (t) => {
+test('an LMDB file passes the check after each commit, and fails it if it is truncated or its meta page is damaged', async (t) => {
   const seed = TEST_SEED;
   t.diagnostic(`SKEIN_SEED=${seed}`);
   const random = new Random(seed);

@@ -23,7 +23,7 @@ test('a delay can be taken back, also in its later steps', ({ mock }) => {
   for (let day = 0; day < 50; day += 1) mock.timers.tick(DAY_MS);
 });
 
-test('a short piece of work has time at first, and then none', async ({ mock }) => {
+test('a piece of work runs out of time once it has used up its turn', async ({ mock }) => {
   let nowMs = performance.now();
   mock.method(performance, 'now', () => nowMs);
   // In the queue, because another test may have used up the current turn.
@@ -65,7 +65,7 @@ function hasTimeAfter(work: () => void): Promise<boolean> {
   });
 }
 
-test('what begins outside the line has only what is left of the turn', async ({ mock }) => {
+test('work that starts outside the queue gets only the rest of the turn', async ({ mock }) => {
   let nowMs = performance.now();
   mock.method(performance, 'now', () => nowMs);
   assert.equal(await hasTimeAfter(() => (nowMs += 9)), false);

@@ -75,7 +75,7 @@ describe('a driver of secrets', () => {
     assert.equal((await drivers.get(secretOf('vault'), task)).isForOne, true);
   });
 
-  test('is told of when it has nothing to give, in its own words', async () => {
+  test('causes an error if it reports one, or returns an empty or oversized value', async () => {
     const cases: readonly (readonly [object, RegExp])[] = [
       [{ Err: 'it is sealed' }, /^secret key: plugin "vault": it is sealed$/],
       [{}, /secret data must be larger than 0/],
@@ -88,7 +88,7 @@ describe('a driver of secrets', () => {
     }
   });
 
-  test('has a name that leads nowhere else', async () => {
+  test('is not found by a name that is a path out of the plugin directory', async () => {
     assert.equal(await drivers.problem('vault'), undefined);
     const deeper = secretDrivers([join(directory, 'nowhere')]);
     for (const name of ['other', '../vault', '/vault', '', '.', 'a/../../vault']) {

@@ -191,7 +191,7 @@ for (const mode of MODES) {
     );
   });
 
-  test(`${mode}: kills in the middle: all is answered, nothing twice by one thread`, async () => {
+  test(`${mode}: every message is answered exactly once although the thread is killed repeatedly`, async () => {
     const random = new Random(mode === 'async' ? 11n : 12n);
     const total = 4_000;
     const open = new Set<number>();

@@ -177,7 +177,7 @@ test('a request must be PEM, whole, and signed by the key that it names', async 
   assert.throws(() => parseRequest(formatPem('CERTIFICATE REQUEST', forged)), CertificateError);
 });
 
-test('no damage to a request makes it another request, and none is more than refused', async () => {
+test('a damaged certificate request is refused or yields the original key, and causes no other error', async () => {
   const [block] = parsePem(csr);
   const whole = block?.der ?? assert.fail();
   const genuine = parseRequest(csr).key.export({ type: 'spki', format: 'der' });
@@ -200,7 +200,7 @@ test('no damage to a request makes it another request, and none is more than ref
 const hasOpenssl = spawnSync('openssl', ['version']).status === 0;
 
 describe('as OpenSSL sees it', { skip: hasOpenssl ? false : 'openssl is not installed' }, () => {
-  test('strictly valid for servers and clients by every name, and a proper request', (t) => {
+  test('a node certificate is strictly valid for clients and for each server name, and a request verifies', (t) => {
     const directory = mkdtempSync(join(tmpdir(), 'skein-openssl-'));
     t.after(() => rmSync(directory, { recursive: true }));
     const file = (base: string, text: string): string => {

@@ -123,7 +123,7 @@ describe('backup file', () => {
     }
   });
 
-  test('[BAK2] the words tell what the file is', async () => {
+  test('[BAK2] the error tells apart a foreign file, a newer format and a damaged backup', async () => {
     await refused(Buffer.from('-----BEGIN CERTIFICATE-----'), /^is not a Skein backup$/);
     const next = Buffer.from('skein backup 2\n and whatever follows');
     await refused(next, /^has backup format "2", but this version reads only format 1$/);
@@ -135,7 +135,7 @@ describe('backup file', () => {
     await refused(without, /^is damaged in the \d+ bytes after offset \d+$/);
   });
 
-  test('[BAK3] sealed, it opens with its passphrase only', async () => {
+  test('[BAK3] an encrypted file opens only with its passphrase', async () => {
     const bytes = await readFile(encrypted);
     assert.ok(!bytes.includes('secret'));
     assert.ok((await readFile(path)).includes('secret'));
@@ -155,7 +155,7 @@ describe('backup file', () => {
     assert.equal(small.cost * small.parallelization, usual.cost * usual.parallelization);
   });
 
-  test('[BAK3] sealed too, damage is told as such', async () => {
+  test('[BAK3] an encrypted file that is truncated or damaged is reported as such', async () => {
     const whole = await readFile(encrypted);
     await refused(whole.subarray(0, -1), /^is truncated/, PASSPHRASE);
     const changed = Buffer.from(whole);

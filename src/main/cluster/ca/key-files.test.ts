@@ -24,7 +24,7 @@ beforeEach(async () => {
 });
 afterEach(() => rm(directory, { recursive: true }));
 
-test('nothing there is nothing, not an error', async () => {
+test('loading from a missing key directory returns nothing, and is no error', async () => {
   const keys = new KeyFiles(join(directory, 'absent'));
   assert.equal(await keys.loadRoot(), undefined);
   assert.equal(await keys.load(), undefined);

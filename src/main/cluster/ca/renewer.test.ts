@@ -151,7 +151,7 @@ describe('a renewer', () => {
     assert.equal(security.identity.role, Role.MANAGER);
   });
 
-  test('a role that was asked for is forgotten by no other wish, and a wish ends a long pause', async () => {
+  test('keeps the requested role when a renewal is forced, and a forced renewal ends a long backoff', async () => {
     backoffMs = 1_000_000;
     renewer.start();
     const first = failed();

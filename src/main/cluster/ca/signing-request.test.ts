@@ -12,7 +12,7 @@ const [root, other] = [await RootCa.create(nowMs), await RootCa.create(nowMs)];
 const name = { nodeId: 'n1', organization: 'c', role: Role.MANAGER };
 const csr = certificateRequest(await newKey());
 
-test('a request is in the words of cfssl', () => {
+test("signing requests for a node and for a root CA have cfssl's format", () => {
   assert.deepEqual(requestForNode(csr, name), {
     certificate_request: csr,
     hosts: ['swarm-manager', 'n1', 'swarm-ca'],
@@ -41,7 +41,7 @@ test('[CERT3] what was signed counts for that node, key and root alone', async (
   }
 });
 
-test('who names no root signs for the one that the cluster has', () => {
+test("an external CA that names no root certificate signs for the cluster's current root", () => {
   const [own, next] = [root, other].map(({ certificatePem }) => Buffer.from(certificatePem));
   assert.ok(own && next);
   const cluster = Cluster.create({ rootCa: { caCert: own } });

@@ -45,14 +45,14 @@ test('a new token carries the root’s digest and a secret of its own', () => {
   assert.notEqual(tokenDigest('root\n'), tokenDigest('root'));
 });
 
-test('the digest of a known text is the known one', () => {
+test('the root hash and the token digest match a SHA-256 test vector', () => {
   // sha256("abc")
   const hex = 'ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad';
   assert.equal(rootHash('abc'), `sha256:${hex}`);
   assert.equal(tokenDigest('abc'), BigInt(`0x${hex}`).toString(36).padStart(50, '0'));
 });
 
-test('anything else is refused', async () => {
+test('a malformed join token is refused', async () => {
   const [d, s] = ['0'.repeat(50), '0'.repeat(25)];
   for (const text of [
     '',
@@ -78,7 +78,7 @@ test('anything else is refused', async () => {
   );
 });
 
-test('a token is only like itself, and an empty one like none', () => {
+test('a join token matches only an identical one, and an empty token matches none', () => {
   assert.ok(sameToken('a', 'a'));
   assert.ok(!sameToken('a', 'b'));
   assert.ok(!sameToken('a', 'aa'));

@@ -119,7 +119,7 @@ test('[OPS3] a manager answers when the old data key is gone, and says why it is
   await assert.rejects(operations.RotateDataKey({}));
 });
 
-test('[OPS2] of the others it says what they tell, or why they do not', async (t) => {
+test("[OPS2] a manager's status includes each other manager's report, or why it is unreachable", async (t) => {
   const silent = await silentServer();
   t.after(() => silent.close());
   const gone = await silentServer();

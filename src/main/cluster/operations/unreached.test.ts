@@ -14,7 +14,7 @@ import { unreached } from './unreached.ts';
 const AT = '10.0.0.3:2377';
 const dialError = (cause: unknown) => new DialError([{ place: AT, reason: 'any text' }], cause);
 
-test('why a manager did not answer, in words', () => {
+test('network and RPC errors are translated into the reason why a manager is unreachable', () => {
   const rows = [
     [dialError(errorWithCode('EHOSTUNREACH', '')), 'is unreachable: no route to host'],
     [dialError(errorWithCode('ENOTFOUND', '')), 'is unreachable: cannot resolve its name'],
@@ -33,7 +33,7 @@ test('why a manager did not answer, in words', () => {
   for (const [error, words] of rows) assert.equal(unreached(AT, error), `${AT} ${words}`);
 });
 
-test('a connection that is closed or refused', async () => {
+test('the reason for an unreachable manager tells a closed connection from a refused one', async () => {
   const server = createServer((socket) => socket.destroy()).listen(0, '127.0.0.1');
   await once(server, 'listening');
   const bound = server.address();
@@ -46,7 +46,7 @@ test('a connection that is closed or refused', async () => {
   assert.equal(await why(), `${AT} refused the connection`);
 });
 
-test('a certificate of another cluster, or of another time', async () => {
+test("the reason for an unreachable manager tells another cluster's certificate from an expired one", async () => {
   const { certificatePem } = await (await testCluster()).member('m', Role.MANAGER);
   for (const [nowMs, words] of [
     [Date.now(), 'belongs to another cluster'],

@@ -8,7 +8,7 @@ const candidate = (raftId: bigint, lag: number, reachedSinceMs?: number): Candid
   reachedSinceMs,
 });
 
-test('the successor is reached, caught up, and has been reached for longest', () => {
+test('a handover chooses a reachable member, preferring one that has caught up and then the longest active', () => {
   assert.equal(successor([]), undefined);
   assert.equal(successor([candidate(2n, 0)]), undefined);
   assert.equal(successor([candidate(2n, 0), candidate(3n, 5000, 1)]), 3n);
@@ -33,7 +33,7 @@ function handover(options: Partial<Handover>): Handover {
   };
 }
 
-test('the wish is told again until another leads', async () => {
+test('a handover repeats its transfer request until another member leads', async () => {
   const reported: bigint[] = [];
   await handOver(
     handover({ leading: () => reported.length < 3, transfer: (to) => void reported.push(to) }),
@@ -41,7 +41,7 @@ test('the wish is told again until another leads', async () => {
   assert.deepEqual(reported, [2n, 2n, 2n]);
 });
 
-test('a handover ends in words when nobody can or does take over', async () => {
+test('a handover fails with the reason if no member can take over, or none does in time', async () => {
   await assert.rejects(
     handOver(handover({ candidates: () => [] })),
     /^Error: failed to get longest-active member$/,

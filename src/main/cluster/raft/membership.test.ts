@@ -77,7 +77,7 @@ test('a new member is reached where it says, or where its call came from', () =>
   }
 });
 
-test('nobody is let in whom the leader cannot reach, nor by one that does not lead', async () => {
+test('a join is refused if the leader cannot reach the new member, or if the manager does not lead', async () => {
   const { call, changes, state } = bench(1);
   await assert.rejects(
     call('Join', { addr: '127.0.0.1:1' }),
@@ -91,7 +91,7 @@ test('nobody is let in whom the leader cannot reach, nor by one that does not le
   assert.deepEqual(changes, []);
 });
 
-test('who is a member already is told so again, by one that does not lead too', async () => {
+test('a member that joins again at the same address gets its membership back, also from a follower', async () => {
   const { call, changes, state, members } = bench(2);
   state.leading = false;
   members.set(7n, { ...member(7n), addr: '10.0.0.7:2377' });

@@ -40,7 +40,7 @@ async function inLog(
   }
 }
 
-test('a term and a vote are stored with what comes with them', async () => {
+test('a new term or vote is stored at once, together with the commit mark', async () => {
   await inLog(async (stable, stored) => {
     await stable.carryOut(readyWith(1, state(0)));
     assert.deepEqual(stored(), state(0));
@@ -51,7 +51,7 @@ test('a term and a vote are stored with what comes with them', async () => {
   });
 });
 
-test('a commit mark alone is not, until it is far ahead, or this member stops', async () => {
+test('a commit mark alone is stored only when it is far ahead, or when the member stops', async () => {
   await inLog(async (stable, stored) => {
     await stable.carryOut(readyWith(1, state(0)));
     for (let index = 2; index < 66; index += 1) {
@@ -68,7 +68,7 @@ test('a commit mark alone is not, until it is far ahead, or this member stops', 
   });
 });
 
-test('the commit of another membership is, whoever may be gone after it', async () => {
+test('the commit mark of a configuration change is stored at once', async () => {
   await inLog(async (stable, stored) => {
     await stable.carryOut(readyWith(1, state(0)));
     await stable.carryOut(readyWith(2, state(1), [entry(1)]));

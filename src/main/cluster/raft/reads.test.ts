@@ -105,7 +105,7 @@ test('answers to others, and to other lives of this member, are not heeded', asy
   assert.deepEqual(answered, []);
 });
 
-test('whoever gives up holds nobody up', async () => {
+test('an aborted read does not hold up other reads', async () => {
   const { reads, asked, answered, read, grant } = bench();
   const gone = new AbortController();
   const given = reads.wait(gone.signal);

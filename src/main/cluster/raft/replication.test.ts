@@ -205,7 +205,7 @@ test('a leader has no timer while it is the only member', async () => {
   await group.write('b');
 });
 
-test('who fell behind the log is brought up to date by a snapshot, and keeps it', async () => {
+test('a member that is behind the compacted log catches up by a snapshot, and keeps it across a restart', async () => {
   await using group = await Group.found(10);
   const second = await group.add(2n);
   await group.add(3n);

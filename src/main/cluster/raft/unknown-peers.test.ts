@@ -21,13 +21,13 @@ function bench() {
   return { unknownPeers, met, asked };
 }
 
-test('who is not known is met where another member knows it, and asked for once at a time', async () => {
+test('an unknown peer is looked up at the other members, with one lookup at a time', async () => {
   const { unknownPeers, met, asked } = bench();
   await Promise.all([unknownPeers.seek(5n, 'n5'), unknownPeers.seek(5n, 'n5')]);
   assert.deepEqual([met, asked], [[member(5n)], [2n, 3n, 4n]]);
 });
 
-test('who nobody knows is asked for again the next time it speaks', async () => {
+test('a peer that no member knows is looked up again at its next message', async () => {
   const { unknownPeers, met, asked } = bench();
   await unknownPeers.seek(9n, 'n9');
   await unknownPeers.seek(9n, 'n9');

@@ -166,7 +166,7 @@ test('forwarding metadata counts only with exactly one mark', () => {
   }
 });
 
-test('where anybody may call, who cannot be recognised is nobody', () => {
+test('for a method that anybody may call, a caller that cannot be recognised is anonymous', () => {
   const nobody = { nodeId: '', organization: '', roles: [] };
   const outsiders: readonly [Peer, ReturnType<typeof relayed>][] = [
     [{ identity: undefined, address }, undefined],

@@ -129,7 +129,7 @@ describe('a channel', () => {
     await once(silent, 'close');
   });
 
-  test('much may wait to be sent', async () => {
+  test('sends eight concurrent requests of 4 MB each', async () => {
     using channel = new Channel(target());
     const { Heartbeat } = channel.service('Dispatcher');
     const calls = Array.from({ length: 8 }, () => Heartbeat({ sessionId: 'x'.repeat(4_000_000) }));

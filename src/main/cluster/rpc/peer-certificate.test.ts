@@ -188,7 +188,7 @@ describe('the certificate of a peer', () => {
     await call(listener.address, holding(chain));
   });
 
-  test('is for the side that shows it', async () => {
+  test('must have the key usage of its side, client or server', async () => {
     await using listener = await listen(holding(leaf(old, Role.MANAGER)));
     const only = (oid: string, role: Role): Credentials =>
       holding(resigned(leaf(old, role), keyOf(old), uses(oid)));
@@ -201,7 +201,7 @@ describe('the certificate of a peer', () => {
     await assert.rejects(call(client.address, holding(leaf(old, Role.WORKER))), /TLS server/);
   });
 
-  test('is a manager’s where one is meant, and nobody’s when there is none', async () => {
+  test('must be a manager’s if a manager is dialed, and a caller without one is denied', async () => {
     await using worker = await listen(holding(leaf(old, Role.WORKER)));
     await assert.rejects(call(worker.address, holding(leaf(old, Role.WORKER))), /swarm-manager/);
     await using manager = await listen(holding(leaf(old, Role.MANAGER)));

@@ -150,7 +150,7 @@ describe('a follower', () => {
       assert.equal(await ofNode(channel), 'as leader knows it');
     });
 
-    test('[MGR4] not before its state is known to be the newest, and so does the leader', async () => {
+    test('[MGR4] only once its state is confirmed to be the newest, as the leader does', async () => {
       const manager = await cluster.member('manager1', Role.MANAGER);
       for (const [asked, read] of [
         [follower, ofService],
@@ -178,7 +178,7 @@ describe('a follower', () => {
       assert.equal(await ofService(channel), 'as follower knows it');
     });
 
-    test('[MGR4] no longer than its patience, its caller and this manager last', async () => {
+    test("[MGR4] with a wait for confirmation that ends at the wait limit, at the caller's deadline, or when it stops", async () => {
       const manager = await cluster.member('manager1', Role.MANAGER);
       let asked = 0;
       const ended: unknown[] = [];
@@ -246,7 +246,7 @@ describe('a follower', () => {
       );
     });
 
-    test('a call that has waited for a leader, and finds it here, is confirmed too', async () => {
+    test('only after a confirmation if it was elected while the call waited for a leader', async () => {
       const manager = await cluster.member('manager1', Role.MANAGER);
       follower.follow(undefined);
       let confirmations = 0;
@@ -482,7 +482,7 @@ describe('a follower', () => {
       assert.deepEqual(leader.callers, []);
     });
 
-    test('nothing that it answers itself', async () => {
+    test('no call that it answers itself, even if the leader is dead', async () => {
       using channel = to(follower, follower.credentials);
       follower.follow(await deadLeader());
       assert.deepEqual(await channel.service('Health').Check({ service: 'Raft' }), { status: 1 });
@@ -509,7 +509,7 @@ describe('a follower', () => {
     });
 
     for (const how of ['is cut off', 'is replaced'] as const) {
-      test(`a call to one that ${how} is repeated if it may be, else unavailable`, async () => {
+      test(`a call to a leader that ${how} is repeated if that is safe, and otherwise fails as unavailable`, async () => {
         await using stuck = await TestManager.start('stuck', cluster);
         stuck.lead();
         await using wire = await Wire.to(stuck.address);
@@ -611,7 +611,7 @@ describe('a follower', () => {
       assert.deepEqual(leader.callers, []);
     });
 
-    test('finds out by itself when nobody tells it', async () => {
+    test('finds a new leader without being notified', async () => {
       follower.follow(undefined);
       using channel = to(follower, worker);
       const answer = channel.service('Dispatcher').Heartbeat({ sessionId: 'four' });
@@ -619,7 +619,7 @@ describe('a follower', () => {
       assert.equal((await answer).period?.seconds, 4);
     });
 
-    test('says so when none comes in time, or it is known that none will', async () => {
+    test('fails a call if no leader comes in time, or if the quorum is known to be lost', async () => {
       for (const options of [{ waitLimitMs: 20 }, { hasLostQuorum: () => true }]) {
         await using lonely = await TestManager.start('lonely', cluster, options);
         using channel = to(lonely, worker);
@@ -630,7 +630,7 @@ describe('a follower', () => {
       }
     });
 
-    test('but answers who asks to join, and may be whose vote is missing', async () => {
+    test('handles a request to join itself, because the caller may have the missing vote', async () => {
       await using lonely = await TestManager.start('lonely', cluster, { waitLimitMs: 20 });
       using channel = to(lonely, await cluster.member('manager1', Role.MANAGER));
       // Nobody serves it in this test, and that is said by the one that was asked.
@@ -638,7 +638,7 @@ describe('a follower', () => {
       await assert.rejects(joining, { code: Code.UNIMPLEMENTED });
     });
 
-    test('passes on why it knows none', async () => {
+    test('fails a call with the reason why it knows no leader', async () => {
       await using outsider = await TestManager.start('stranger', cluster, { leader: noMember });
       using channel = to(outsider, worker);
       await assert.rejects(
@@ -647,7 +647,7 @@ describe('a follower', () => {
       );
     });
 
-    test('lets a caller that waits go', async () => {
+    test('ends a waiting call at its deadline', async () => {
       follower.follow(undefined);
       using channel = to(follower, worker);
       await assert.rejects(
@@ -681,7 +681,7 @@ describe('a follower', () => {
       );
     });
 
-    test('ends those that wait when it stops', async () => {
+    test('ends the waiting calls when it stops', async () => {
       follower.follow(undefined);
       using channel = to(follower, worker);
       const answer = assert.rejects(
@@ -697,7 +697,7 @@ describe('a follower', () => {
     });
   });
 
-  test('a leader that nobody reaches: calls give up in time, streams at once', async () => {
+  test('fails calls at the wait limit, and streams at once, if the leader is unreachable', async () => {
     await using lonely = await TestManager.start('lonely', cluster, { waitLimitMs: 50 });
     lonely.follow(await deadLeader());
     using channel = to(lonely, worker);

@@ -66,7 +66,7 @@ describe('calls in line', () => {
     assert.equal(turn().begun.length, 27);
   });
 
-  test('who comes later stands behind those that wait, though the turn has time left', () => {
+  test('a new call queues behind the waiting ones, even if the turn has time left', () => {
     const { add, begun, turn } = setUp();
     for (const name of ['a', 'b', 'c']) add(name, TURN_MS);
     assert.deepEqual(turn().begun, ['b']);
@@ -76,7 +76,7 @@ describe('calls in line', () => {
     assert.deepEqual(turn().begun, ['d']);
   });
 
-  test('one that takes longer than a turn is not held back for ever', () => {
+  test('a call that takes longer than a turn is not held back forever', () => {
     const { add, turn } = setUp();
     for (const name of ['a', 'b', 'c']) add(name, TURN_MS * 5);
     assert.deepEqual(turn().begun, ['b']);

@@ -8,7 +8,7 @@ const key = fc.oneof(
   fc.string({ unit: 'binary', maxLength: 3 }),
 );
 
-test('it is a map that also knows prefixes', async () => {
+test('a prefix map behaves like a map, and finds values by a prefix of their keys', async () => {
   await fc.assert(
     fc.property(
       fc.array(fc.tuple(key, fc.boolean())),

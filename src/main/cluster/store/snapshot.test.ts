@@ -6,7 +6,7 @@ import { ClusterSnapshot, Snapshot, StoreSnapshot } from '../../../shared/wire/g
 import { readSnapshot, snapshotHeader } from './entry-codec.ts';
 import { open, secret } from './testing/store-kit.ts';
 
-test('[STO15] [STO16] a snapshot of one moment, framed, restored with its differences', async () => {
+test('[STO15] [STO16] a snapshot has the state of one moment despite later writes, and restoring it reports the differences', async () => {
   const { store, log } = open();
   const ids = Array.from({ length: 3000 }, (_, n) => `t${n}`);
   await store.batch(ids, (tx, id) => tx.tasks.create(Task.create({ id, serviceId: 's' })));
@@ -64,7 +64,7 @@ test('[STO15] [STO16] a snapshot of one moment, framed, restored with its differ
   );
 });
 
-test('[STO15] one snapshot at a time: the former ends', async () => {
+test('[STO15] starting a snapshot aborts the previous one', async () => {
   const { store } = open();
   await store.update((tx) => tx.tasks.create(Task.create({ id: 't' })));
   const former = store.snapshot();

@@ -107,7 +107,7 @@ test('[STO3] a task is found where it stood, also when another stands there by n
   assert.deepEqual(states, [TaskState.RUNNING, TaskState.NEW]);
 });
 
-test('[STO4] what is refused, and in which words', async () => {
+test('[STO4] each invalid write is refused with its error code and message', async () => {
   const { store } = open();
   const extension = Extension.create({ id: 'e', annotations: { name: 'Widget' } });
   await store.update((tx) => {
@@ -199,7 +199,7 @@ test('[STO6] reading alone never waits for the log', async () => {
   assert.equal(log.lastIndex, 0);
 });
 
-test('[STO7] one turn, one entry', async () => {
+test('[STO7] the transactions of one event-loop turn become one raft entry', async () => {
   const { store, log } = manual();
   void store.update((tx) => tx.secrets.create(secret('a')));
   void store.update((tx) => {

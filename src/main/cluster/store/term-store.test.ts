@@ -45,7 +45,7 @@ test('a batch stops where its term ends, and says so', async () => {
   );
 });
 
-test('what serves term after term begins each anew, and ends its listeners itself or with the term', async () => {
+test('a term store can be reused for each term, and its listeners end on request or with the term', async () => {
   const { store } = open();
   const served = new TermStore(store);
   let received = 0;

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { Task } from '../../../shared/wire/gen/objects.ts';
 import { open, secret } from './testing/store-kit.ts';
 
-test('two changes of one turn have two versions: who read the first cannot undo the second', async () => {
+test('two changes in one turn get two versions, so an update based on the first is refused', async () => {
   const { store } = open();
   await store.update((tx) => tx.secrets.create(secret('s')));
   const touch = () =>
@@ -23,7 +23,7 @@ test('two changes of one turn have two versions: who read the first cannot undo 
   assert.ok((last?.meta.version.index ?? 0) > second.meta.version.index);
 });
 
-test('tasks too: a patch in the same turn is not undone by who read the task before it', async () => {
+test('two patches of a task in one turn get two versions, so an update based on the first is refused', async () => {
   const { store } = open();
   await store.update((tx) => tx.tasks.create(Task.create({ id: 't' })));
   const patch = (message: string): Promise<Task> =>

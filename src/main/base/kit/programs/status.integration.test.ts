@@ -60,7 +60,7 @@ test('[PRG2] a restic that leaves a file out is unusable', { skip }, async (t) =
 });
 
 test(
-  '[PRG2] a missing program is unusable, but not one without a temporary directory',
+  '[PRG2] a missing program is unusable, but a missing TMPDIR makes no program unusable',
   { skip },
   async (t) => {
     standIn(t, 'rsync').write('exec $real "$@"');
@@ -88,10 +88,14 @@ for (const [programs, expected] of [
   ],
   [NEW_PROGRAMS, /^$/],
 ] as const) {
-  test(`[PRG2] the restic of ${programs.name}`, { skip: programs.skip }, async (t) => {
-    prependPath(t, programs.directory);
-    assert.match((await programStatus('restic')).problem, expected);
-  });
+  test(
+    `[PRG2] the version of restic is checked on ${programs.name}`,
+    { skip: programs.skip },
+    async (t) => {
+      prependPath(t, programs.directory);
+      assert.match((await programStatus('restic')).problem, expected);
+    },
+  );
 
   const hasNoNamespace = spawnSync('unshare', ['--net', 'true']).status !== 0 && 'needs root';
   test(

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { fc } from '../../../../../test/support/fast-check.ts';
 import * as der from './der.ts';
 
-test('what is written is read back: lengths of every size', () => {
+test('DER values are read back as written, whatever the size of their length field', () => {
   for (const size of [0, 1, 127, 128, 255, 256, 65_535, 65_536]) {
     const content = new Uint8Array(size).fill(7);
     const node = der.readDer(der.octets(content));

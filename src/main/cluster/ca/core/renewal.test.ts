@@ -22,7 +22,7 @@ test('a renewal falls on a whole minute between half and four fifths of a life',
   );
 });
 
-test('what is due, or past, is renewed at once', () => {
+test('a certificate that is due for renewal or has expired is renewed at once', () => {
   const life = { notBeforeMs: 0, notAfterMs: HOUR_MS };
   for (const nowMs of [HOUR_MS * 0.9, HOUR_MS, HOUR_MS * 5]) {
     assert.equal(

@@ -44,7 +44,7 @@ test('[RAFT1] a member votes even if it does not yet know that it is a voter', (
   assert.equal(unaware.storage.hardState.vote, 2n);
 });
 
-test('[RAFT2] a vote only for a log that holds at least the own one', () => {
+test('[RAFT2] a member votes only for a candidate whose log is at least as up to date as its own', () => {
   for (const [index, logTerm, granted] of [
     [4, 3, true],
     [9, 3, true],
@@ -220,7 +220,7 @@ test('[RAFT8] the lease ends an election timeout after the last word', () => {
   assert.equal(soleAnswer(voter.receive(MessageType.MsgVote, 3n, { term: 8, ...LAST })).term, 8);
 });
 
-test('[RAFT10] a leader whose time is over learns it where later terms are not followed at once', () => {
+test('[RAFT10] with quorum checks or pre-vote, a leader of an earlier term gets a response with the new term', () => {
   for (const [options, answered] of [
     [{ checkQuorum: true }, true],
     [{ preVote: true }, true],
@@ -239,14 +239,14 @@ test('[RAFT10] a leader whose time is over learns it where later terms are not f
   }
 });
 
-test('[RAFT11] who is not a voter does not stand for election', () => {
+test('[RAFT11] a node that is not a voter does not stand for election', () => {
   const outsider = new Member(4n, THREE);
   assert.deepEqual(outsider.tick(50), []);
   outsider.node.campaign();
   assert.deepEqual(outsider.work(), []);
 });
 
-test('[RAFT11] nor does who has a snapshot to store', () => {
+test('[RAFT11] a member does not stand for election while it has a snapshot to store', () => {
   const receiver = new Member(1n, THREE);
   const metadata = { index: 9, term: 1, confState: toConfState(THREE) };
   const snapshot = { data: undefined, metadata };
@@ -261,7 +261,7 @@ test('[RAFT11] nor does who has a snapshot to store', () => {
   assert.equal(receiver.node.status().role, 'candidate');
 });
 
-test('[RAFT11] nor who has a committed configuration change to apply', () => {
+test('[RAFT11] a member does not stand for election while it has a committed configuration change to apply', () => {
   const follower = new Member(2n, THREE);
   const type = EntryType.EntryConfChange;
   const entries = [{ type, term: 1, index: 2, data: ConfChange.encode(change('remove', 3n)) }];

@@ -26,7 +26,7 @@ test('[RAFT49] followers of a leader that is gone elect another without waiting 
   assert.equal(group.member(3n).node.status().leader, 2n);
 });
 
-test('[RAFT49] where one follower cannot win, the next has its turn, with nothing lost', () => {
+test('[RAFT49] if the first followers cannot win after their leader is gone, the next one is elected and no entry is lost', () => {
   const group = new Group(5, SETTINGS);
   group.elect(1n);
   // The first in turn is gone too, and the second is behind.
@@ -59,7 +59,7 @@ test('[RAFT49] one follower alone does not unseat a leader that the others hear'
   assert.equal(group.member(1n).node.status().role, 'leader');
 });
 
-test('[RAFT49] it means nothing of another, to a leader, or where reads stand on the lease', () => {
+test('[RAFT49] a report that a member is gone is ignored if it is not about the leader, by the leader itself, and with lease-based reads', () => {
   const group = led(3);
   const follower = group.member(2n);
   follower.node.reportGone(3n);
@@ -72,7 +72,7 @@ test('[RAFT49] it means nothing of another, to a leader, or where reads stand on
   assert.equal(leased.member(2n).node.status().leader, 1n);
 });
 
-test('[RAFT49] a vote for another, and every new term, take the turn back', () => {
+test('[RAFT49] a follower whose leader is gone cancels its early campaign when it votes for another in a new term', () => {
   const group = led(3);
   const node = group.member(3n);
   node.node.reportGone(1n);

@@ -62,7 +62,7 @@ test('[RAFT15] an append commits up to what it proves', () => {
   }
 });
 
-test('[RAFT16] the place to try next is the last whose term is not above the asked one', () => {
+test('[RAFT16] the search for a conflict returns the last index whose term is not above the given one', () => {
   const log = logOf([1, 1, 4, 4, 6, 6]);
   for (const [index, term, want] of [
     [6, 6, [6, 6]],
@@ -76,7 +76,7 @@ test('[RAFT16] the place to try next is the last whose term is not above the ask
   }
 });
 
-test('[RAFT2] up to date is a later last term, or the same and no shorter', () => {
+test('[RAFT2] another log is up to date if its last term is later, or if that is equal and the log is no shorter', () => {
   const log = logOf([1, 2, 3]);
   for (const [term, index, want] of [
     [4, 1, true],

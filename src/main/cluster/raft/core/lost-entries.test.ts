@@ -28,7 +28,7 @@ function afterHeartbeat(): Member {
 const grants = (member: Member, term: number, logTerm: number, index: number): boolean =>
   member.receive(MsgVote, 2n, { term, logTerm, index }).some(({ reject }) => !reject);
 
-test('[RAFT50] an older copy catches up without an election, and can lead afterwards', () => {
+test('[RAFT50] a member restored from an older copy catches up without an election, and can lead afterwards', () => {
   const { group, leader, member } = restored();
   group.tick(1n, 1);
   assert.deepEqual(member.applied, group.member(2n).applied);
@@ -38,7 +38,7 @@ test('[RAFT50] an older copy catches up without an election, and can lead afterw
   assert.ok(member.node.isLeader);
 });
 
-test('[RAFT50] entries of the copy that the leader has replaced are never applied', () => {
+test('[RAFT50] a member restored from a copy never applies entries that the leader has replaced', () => {
   const entries = [2, 3, 4, 5].map((index) => entryOf(1, index, 'replaced'));
   const { group, member } = restored({ entries });
   group.tick(1n, 1);
@@ -59,20 +59,20 @@ test('[RAFT50] the leader stops counting the lost entries, and sends one snapsho
   assert.deepEqual(member.log, ['2:c']);
 });
 
-test('[RAFT51] it helps to elect no leader that may lack the lost entries', () => {
+test('[RAFT51] a member that has lost entries helps to elect no leader that may lack them', () => {
   assert.deepEqual(afterHeartbeat().tick(100), []);
   assert.equal(grants(afterHeartbeat(), 3, 2, 3), false);
   assert.equal(grants(afterHeartbeat(), 3, 1, 9), false);
   assert.equal(grants(afterHeartbeat(), 3, 2, 4), true);
 });
 
-test('[RAFT52] it does not vote again in the term of the heartbeat', () => {
+test('[RAFT52] a member that has lost entries does not vote again in the term of the heartbeat that revealed the loss', () => {
   const member = afterHeartbeat();
   member.node.forgetLeader();
   assert.equal(grants(member, 2, 2, 4), false);
 });
 
-test('[RAFT53] under a leader that ignores the withdrawal, it catches up after an election', () => {
+test('[RAFT53] a member that has lost entries catches up after an election if the leader ignores its withdrawn acknowledgements', () => {
   const { group, member } = restored();
   group.passes = ({ type, term, context }) => type !== MsgAppResp || term > 2 || !context;
   for (let ticks = 0; ticks < 100; ticks += 1) for (const id of VOTERS) group.tick(id, 1);

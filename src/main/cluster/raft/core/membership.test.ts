@@ -28,7 +28,7 @@ test('[RAFT33] learners, joint changes and unknown kinds are refused when propos
   assert.equal(leader.node.status().lastIndex, lastIndex);
 });
 
-test('[RAFT33] nor may the last voter be removed', () => {
+test('[RAFT33] the removal of the last voter is refused', () => {
   const leader = new Group(1).elect(1n);
   const refusal = leader.node.proposeConfChange(change('remove', 1n));
   assert.equal(refusal?.code, 'CONF_CHANGE_LEAVES_NOBODY');
@@ -63,7 +63,7 @@ test('[RAFT34] changes act on the voters as on a set, sorted', async () => {
   );
 });
 
-test('[RAFT34] who stays keeps its progress, and a new member gets entries at once', () => {
+test('[RAFT34] a configuration change keeps the progress of the remaining members, and a new member gets entries at once', () => {
   const group = new Group(3);
   const leader = group.elect(1n);
   const before = leader.node.status().progress.get(2n);
@@ -107,7 +107,7 @@ test('[RAFT35] a leader that removed itself goes on, not counting itself', () =>
   assert.equal(leader.node.status().commit, 4);
 });
 
-test('[RAFT35] or it steps down where it is set to', () => {
+test('[RAFT35] with stepDownOnRemoval, a leader that removes itself steps down', () => {
   const leader = new Group(3, { stepDownOnRemoval: true }).elect(1n);
   leader.node.proposeConfChange(change('remove', 1n));
   leader.work();

@@ -32,7 +32,7 @@ test('[RAFT30] candidates and followers drop proposals', () => {
   assert.equal(propose(follower, 'x')?.code, 'PROPOSAL_DROPPED');
 });
 
-test('[RAFT30] a follower that is set to passes proposals on', () => {
+test('[RAFT30] with forwardProposals, a follower forwards proposals to its leader', () => {
   const group = new Group(3, { forwardProposals: true });
   assert.equal(propose(group.member(2n), 'x')?.code, 'PROPOSAL_DROPPED');
   group.elect(1n);
@@ -71,7 +71,7 @@ test('[RAFT32] a second configuration change becomes an empty entry', () => {
   assert.deepEqual([second?.type, second?.data], [EntryType.EntryNormal, undefined]);
 });
 
-test('[RAFT32] after the first is applied the next may come, or at once without validation', () => {
+test('[RAFT32] a second configuration change is accepted once the first is applied, or at once if validation is disabled', () => {
   const group = new Group(3);
   const leader = group.elect(1n);
   for (const id of [4n, 5n]) {

@@ -50,7 +50,7 @@ test('[RAFT43] any two majorities share a member', () => {
   }
 });
 
-test('[RAFT43] nobody commits nothing and elects nobody', () => {
+test('[RAFT43] an empty set of voters commits nothing and wins no election', () => {
   assert.equal(
     committedIndex([], () => 7),
     0,

@@ -16,7 +16,7 @@ function append(to: bigint, term: number, from: number, count: number): Message 
   return Message.create({ type: MessageType.MsgApp, from: 1n, to, term, entries, ...previous });
 }
 
-test('[RAFT24] answers that promise wait for the disk, other messages do not', () => {
+test("[RAFT24] responses to appends and vote requests wait for the disk, and a leader's appends do not", () => {
   const leader = new Group(3).elect(1n);
   leader.node.propose(Buffer.from('x'));
   const proposed = leader.node.ready();
@@ -43,7 +43,7 @@ test('[RAFT24] answers that promise wait for the disk, other messages do not', (
   );
 });
 
-test('[RAFT24] a request for votes waits too, for the entries that it speaks of', () => {
+test('[RAFT24] a vote request is sent only after the entries that it refers to are stored', () => {
   const node = new Member(2n, THREE);
   node.node.step(append(2n, 2, 2, 1));
   node.node.campaign();
@@ -148,7 +148,7 @@ test('[RAFT26] nothing is given to apply before a snapshot is stored', () => {
   );
 });
 
-test('[RAFT27] one Ready at a time', () => {
+test('[RAFT27] a node hands out no further Ready until the previous one is settled', () => {
   const node = new Member(1n, [1n]);
   node.node.campaign();
   assert.equal(node.node.hasReady(), true);

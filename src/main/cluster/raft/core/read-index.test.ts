@@ -43,7 +43,7 @@ test('[RAFT36] a read is answered after a majority answered a later heartbeat', 
   assert.deepEqual(readsOf(leader), ['r@2']);
 });
 
-test("[RAFT36] the index is that of the read's arrival", () => {
+test('[RAFT36] a read gets the commit index from the time of its arrival', () => {
   const leader = new Group(3).elect(1n);
   read(leader, 'r');
   leader.propose('x');
@@ -96,7 +96,7 @@ test('[RAFT38] reads before the first commit of the term wait for it', () => {
   }
 });
 
-test('[RAFT38] a sole voter waits too, for what its lost commit mark may have covered', () => {
+test('[RAFT38] a sole voter answers reads only after the first commit of its term, because its stored commit mark may be behind', () => {
   const node = new Member(1n, [1n], { entries: entriesOfTerms(1, 1), hardState: { commit: 1 } });
   node.node.campaign();
   node.settle(node.node.ready());

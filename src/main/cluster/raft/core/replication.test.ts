@@ -150,7 +150,7 @@ test('[RAFT16] whatever two logs hold after what they share, they come to agree'
   );
 });
 
-test('[RAFT17] one append at a time to a follower that is probed', () => {
+test('[RAFT17] a follower that is being probed gets one append at a time', () => {
   const leader = leaderOf();
   assert.deepEqual(appendsTo(3n, leader.propose('a')), []);
   assert.deepEqual(progressOf(leader, 3n), { state: 'probe', match: 0, next: 2 });
@@ -170,7 +170,7 @@ test('[RAFT17] appends run ahead to a follower that keeps up', () => {
   assert.deepEqual(progressOf(leader, 3n), { state: 'replicate', match: 2, next: 6 });
 });
 
-test('[RAFT18] past the limit nothing goes, until room or a heartbeat makes it', () => {
+test('[RAFT18] at the inflight limit a follower gets no entries until it acknowledges some, and a heartbeat response causes an empty append', () => {
   for (const options of [{ maxInflightMsgs: 2 }, { maxInflightBytes: 4, maxSizePerMsg: 4 }]) {
     const leader = leaderOf(options, [2n, 3n]);
     leader.propose('aa');

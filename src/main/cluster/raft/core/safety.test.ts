@@ -26,7 +26,7 @@ const GROUPS: readonly (readonly [name: string, options: ChaosOptions])[] = [
 ];
 
 for (const [name, options] of GROUPS) {
-  test(`[RAFT47] ${name}: safe under faults, and alive after them`, () => {
+  test(`[RAFT47] a group of ${name} is safe under faults, and makes progress after them`, () => {
     const total = new Map<string, number>();
     for (let seed = 1n; seed <= SEEDS; seed += 1n) {
       const { counts, committedIndex } = play(seed, options);

@@ -26,7 +26,7 @@ function snapshotsOf(messages: readonly Message[]): readonly (number | undefined
   return ofType(messages, MessageType.MsgSnap).map(({ snapshot }) => snapshot?.metadata.index);
 }
 
-test('[RAFT20] who needs compacted entries gets a snapshot, once it gives a sign of life', () => {
+test('[RAFT20] a follower that needs compacted entries gets a snapshot once it responds', () => {
   const leader = compactedGroup().member(1n);
   leader.node.reportUnreachable(3n);
   assert.deepEqual(snapshotsOf(leader.propose('d')), []);
@@ -55,7 +55,7 @@ test('[RAFT20] a follower catches up through a snapshot and the log after it', (
   assert.equal(follower.node.status().applied, 5);
 });
 
-test('[RAFT20] any answer that reaches the log ends it, whatever snapshot was taken', () => {
+test("[RAFT20] the leader resumes replication once a follower's response reaches its log, whichever snapshot the follower took", () => {
   const leader = compactedGroup().member(1n);
   leader.receive(MessageType.MsgHeartbeatResp, 3n);
   leader.receive(MessageType.MsgAppResp, 3n, { index: 2 });
@@ -64,7 +64,7 @@ test('[RAFT20] any answer that reaches the log ends it, whatever snapshot was ta
   assert.equal(leader.node.status().progress.get(3n)?.state, 'replicate');
 });
 
-test('[RAFT20] what the transport reports ends it too, after another sign of life', () => {
+test("[RAFT20] after the transport reports a snapshot's outcome, the leader probes the follower, and resends a failed snapshot when it responds", () => {
   for (const [arrived, next, again] of [
     [true, 5, []],
     [false, 1, [4]],
@@ -90,7 +90,7 @@ test('[RAFT21] a snapshot replaces a log that does not hold its last entry', () 
   assert.deepEqual(follower.storage.snapshot(), snapshotAt(3, 3));
 });
 
-test('[RAFT21] where the log agrees with it only the commit mark moves', () => {
+test("[RAFT21] a snapshot that matches the follower's log only advances the commit mark", () => {
   const follower = new Member(2n, THREE, { entries: entriesOfTerms(2, 2, 2) });
   const [answer] = follower.receive(MessageType.MsgSnap, 1n, {
     term: 3,
@@ -100,7 +100,7 @@ test('[RAFT21] where the log agrees with it only the commit mark moves', () => {
   assert.equal(follower.log.length, 3);
 });
 
-test('[RAFT21] an old one, or one that does not know a member any more, changes nothing', () => {
+test('[RAFT21] a snapshot that is outdated, or that no longer lists its receiver as a member, changes nothing', () => {
   for (const snapshot of [snapshotAt(2, 2), snapshotAt(9, 3, [1n, 3n])]) {
     const entries = entriesOfTerms(2, 2, 2);
     const follower = new Member(2n, THREE, { entries, hardState: { term: 3, commit: 3 } });
@@ -117,7 +117,7 @@ test('[RAFT21] a snapshot brings its configuration', () => {
   assert.deepEqual(follower.node.status().voters, voters);
 });
 
-test('[RAFT21] who is not a member by its own log takes one that does not know it either', () => {
+test('[RAFT21] a node that is not a member by its own log accepts a snapshot that does not list it', () => {
   const storage = [
     new Member(4n, []),
     // Has such a snapshot already, and is sent another that is older than its membership too.

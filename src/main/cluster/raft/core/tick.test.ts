@@ -53,7 +53,7 @@ test('[RAFT9] a leader that hears no majority steps down within two election tim
   assert.deepEqual([role, known], ['follower', 0n]);
 });
 
-test('[RAFT9] without quorum checks it stays', () => {
+test('[RAFT9] without quorum checks, an isolated leader does not step down', () => {
   const group = new Group(3);
   const leader = group.elect(1n);
   group.isolate(1n);

@@ -12,7 +12,7 @@ test('[RAFT40] an up-to-date successor takes over at once, within the lease', ()
   assert.equal(leader.node.status().leader, 3n);
 });
 
-test('[RAFT40] one that is behind is brought up to date first', () => {
+test('[RAFT40] the target of a leadership transfer is brought up to date before it takes over', () => {
   const group = new Group(3);
   const leader = group.elect(1n);
   group.isolate(3n);
@@ -29,7 +29,7 @@ test('[RAFT40] one that is behind is brought up to date first', () => {
   );
 });
 
-test('[RAFT40] a follower passes the wish on', () => {
+test('[RAFT40] a follower forwards a request for a leadership transfer to the leader', () => {
   const group = new Group(3);
   group.elect(1n);
   group.member(2n).node.transferLeadership(3n);
@@ -38,7 +38,7 @@ test('[RAFT40] a follower passes the wish on', () => {
   assert.deepEqual(new Member(1n, [1n, 2n]).work(), []);
 });
 
-test('[RAFT41] without effect it ends after an election timeout', () => {
+test('[RAFT41] a leadership transfer that has no effect is aborted after an election timeout', () => {
   const group = new Group(3);
   const leader = group.elect(1n);
   group.isolate(3n);
@@ -50,7 +50,7 @@ test('[RAFT41] without effect it ends after an election timeout', () => {
   assert.equal(leader.node.propose(Buffer.from('x')), null);
 });
 
-test("[RAFT41] another name takes its place, the leader's own and a stranger's do not", () => {
+test('[RAFT41] a new target replaces a pending leadership transfer, the leader as target aborts it, and an unknown one is ignored', () => {
   for (const [named, want] of [
     [2n, 2n],
     [3n, 3n],
@@ -64,7 +64,7 @@ test("[RAFT41] another name takes its place, the leader's own and a stranger's d
   }
 });
 
-test('[RAFT41] the removal of the successor ends it', () => {
+test('[RAFT41] a leadership transfer is aborted when its target is removed', () => {
   const group = new Group(3);
   const leader = group.elect(1n);
   leader.node.proposeConfChange(change('remove', 3n));
@@ -84,7 +84,7 @@ test('[RAFT42] a follower that forgot its leader votes within the lease', () => 
   assert.equal(follower.receive(MessageType.MsgVote, 3n, request)[0]?.reject, false);
 });
 
-test('[RAFT42] not with lease-based reads, and a leader forgets nothing', () => {
+test('[RAFT42] with lease-based reads, neither a follower nor the leader forgets the leader on request', () => {
   const group = new Group(3, { checkQuorum: true, readOnlyOption: 'lease-based' });
   group.elect(1n);
   for (const { node } of group.members.values()) {

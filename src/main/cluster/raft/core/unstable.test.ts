@@ -31,7 +31,7 @@ test('[RAFT27] an append replaces what stood at its indexes and after, as in a s
   );
 });
 
-test('[RAFT27] what was stored leaves, unless it was replaced meanwhile', () => {
+test('[RAFT27] stored entries leave the unstable log, unless they were replaced meanwhile', () => {
   const unstable = new Unstable(3);
   unstable.append([entryOf(1, 3), entryOf(1, 4), entryOf(1, 5)]);
   unstable.stableTo(4, 1);

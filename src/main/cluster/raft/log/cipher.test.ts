@@ -4,7 +4,7 @@ import { Cipher, newDataKey, DecryptError } from './cipher.ts';
 
 const NONCE = [4, 16] as const;
 
-test('what is sealed opens, whether or not it was prepared for', () => {
+test('an encrypted record decrypts only under its own name, whether or not the cipher was prepared', () => {
   const cipher = new Cipher(newDataKey());
   for (let i = 0; i < 8; i += 1) {
     if (i % 4 < 2) cipher.prepare();
@@ -25,7 +25,7 @@ test('no two records have the same nonce', () => {
   assert.equal(nonces.size, 1000);
 });
 
-test('another key seals all that comes after it, prepared or not', () => {
+test('after a key change, records are encrypted with the new key, even if the cipher was prepared with the old one', () => {
   const cipher = new Cipher(newDataKey());
   cipher.prepare();
   const key = newDataKey();

@@ -50,7 +50,7 @@ async function damage(at: number, length = 1): Promise<void> {
   );
 }
 
-test('[LOG20] what was added is there, in order, and goes on after a restart', async () => {
+test('[LOG20] a journal returns its records in order, and is appended to after a restart', async () => {
   assert.deepEqual(read(), []);
   await write('a', 'b');
   await write('c');
@@ -93,7 +93,7 @@ test('[LOG18] a journal that was cut is an error', async () => {
   }
 });
 
-test('[LOG21] what stands from earlier rounds is not read again', async () => {
+test('[LOG21] a journal that was rewound does not return the records of earlier rounds', async () => {
   await write('first', 'second');
   const mark = { number: 2, offset: 0 };
   assert.deepEqual(read(mark), []);

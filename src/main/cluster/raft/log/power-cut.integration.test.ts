@@ -47,7 +47,7 @@ test('[LOG1] [LOG17] a power cut right after a save loses nothing', { skip }, as
   }
 });
 
-test('the same power cut loses a commit that LMDB does not sync', { skip }, async (t) => {
+test('a simulated power cut loses a commit that LMDB does not sync', { skip }, async (t) => {
   const disk = newDisk(t);
   const path = join(disk.path, 'data.mdb');
   const synced = open<string, string>({ path, overlappingSync: false });

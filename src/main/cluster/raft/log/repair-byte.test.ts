@@ -19,7 +19,7 @@ test('[LOG18] one changed byte is found wherever it stands, and so is a changed 
   }
 });
 
-test('[LOG18] what was torn is left as it is', () => {
+test('[LOG18] a torn record is not repaired as if one byte had changed', () => {
   const bytes = Buffer.alloc(600, 'torn');
   const checksum = crc32(bytes);
   assert.equal(repairByte(bytes.fill(0, 512), checksum), undefined);

@@ -52,7 +52,7 @@ test('terms are those of a plain list, whatever is pushed, cut and compacted', a
   );
 });
 
-test('a term that falls is a bug, and found', () => {
+test('appending a term that is lower than the previous one throws', () => {
   const runs = new TermRuns(5);
   runs.push(3);
   assert.throws(() => runs.push(2), /term 2 after 3/);

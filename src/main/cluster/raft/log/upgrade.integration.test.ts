@@ -81,7 +81,7 @@ describe('a log of version 0.5', { skip }, () => {
   });
   after(() => undo[Symbol.dispose]());
 
-  test('[LOG22] the two versions take turns, and each is killed', async () => {
+  test('[LOG22] loses nothing when the old and the new version write to it alternately, and each is killed', async () => {
     const directory = copyOf(written);
     for (const module of [NEW, old, NEW, old]) takeTurn(module, directory, { saves: SAVES });
     await assertTakesOver(directory, 5 * SAVES);
@@ -89,7 +89,7 @@ describe('a log of version 0.5', { skip }, () => {
 
   for (const rotates of [false, true]) {
     // With a rotation, the journal has records under both keys, and a torn one.
-    const title = `[LOG20] a kill at each step of the takeover${rotates ? ' in a key rotation' : ''}`;
+    const title = `[LOG20] loses nothing by a kill at any step of the takeover${rotates ? ' in a key rotation' : ''}`;
     longTest(title, async () => {
       const keys: [Uint8Array, Uint8Array?] = rotates ? [NEW_KEY, OLD_KEY] : [OLD_KEY];
       const start = copyOf(written);
@@ -121,7 +121,7 @@ describe('a log of version 0.5', { skip }, () => {
     });
   }
 
-  test('[LOG20] a journal that was rewound, and that replaces entries of the database', async () => {
+  test('[LOG20] is taken over with a rewound journal that replaces entries of the database', async () => {
     const directory = copyOf(written);
     {
       await using log = new OldLog(directory, OLD_KEY);

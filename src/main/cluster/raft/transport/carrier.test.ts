@@ -121,7 +121,7 @@ test('a commit mark rides on the append that follows', async () => {
   assert.deepEqual(sent(), [['append 5']]);
 });
 
-test('one that nothing follows goes by itself soon', async ({ mock }) => {
+test('a commit mark that no append follows is sent alone after a short delay', async ({ mock }) => {
   mock.timers.enable({ apis: ['setTimeout'] });
   mark(5);
   await turn();
@@ -131,7 +131,7 @@ test('one that nothing follows goes by itself soon', async ({ mock }) => {
   assert.deepEqual(sent(), [['append 5']]);
 });
 
-test('marks that follow each other do not put it off for ever', async ({ mock }) => {
+test('a series of commit marks does not postpone sending the newest one', async ({ mock }) => {
   mock.timers.enable({ apis: ['setTimeout'] });
   for (let commit = 1; commit <= CARRIER_LIMITS.markMs; commit += 1) {
     mark(commit);
@@ -141,7 +141,7 @@ test('marks that follow each other do not put it off for ever', async ({ mock })
   assert.deepEqual(sent(), [[`append ${CARRIER_LIMITS.markMs}`]]);
 });
 
-test('what does not tell the same leaves the mark as it is, and comes behind it', async () => {
+test('a message that does not carry a waiting commit mark is sent after that mark', async () => {
   mark(5);
   heartbeat(3);
   mark(6);
@@ -188,7 +188,7 @@ test('a member that takes nothing, or does not answer, counts as not reached', a
   assert.deepEqual(reported, ['Error: late', 'Error: the queue is full']);
 });
 
-test('one that was closed says nothing, and sends nothing', async () => {
+test('a closed carrier reports nothing and sends nothing', async () => {
   append(1);
   await turn();
   mark(1);

@@ -28,7 +28,7 @@ async function* requests(...messages: Message[]): AsyncIterable<StreamRaftMessag
   for (const message of messages) yield { message };
 }
 
-test('what was split is the same again, and no piece is larger than allowed', async () => {
+test('a snapshot message is split into pieces within the size limit, which join to the original', async () => {
   await fc.assert(
     fc.property(
       fc.uint8Array({ maxLength: 3000 }),
@@ -58,7 +58,7 @@ test('what a snapshot says of its size is believed only as far as it comes true'
   }
 });
 
-test('of what follows no more is read than is sent', () => {
+test('splitting a snapshot does not read far ahead of the pieces that are sent', () => {
   let read = 0;
   const pieces = (function* count() {
     for (; ; read += 1) yield Buffer.alloc(300);

@@ -132,7 +132,7 @@ test('a member whose process ends is gone at once, without a message to it', asy
   assert.deepEqual(reported, ['2 is gone']);
 });
 
-test('so is one whose port breaks off every new connection', async () => {
+test('a member whose port breaks off every new connection is reported as gone', async () => {
   wire.mode = 'breaks';
   wire.breakAll();
   await onGone.promise;
@@ -172,7 +172,7 @@ test('a member that listens and says nothing is slow, not gone', async () => {
   assert.deepEqual(reported, []);
 });
 
-test('a connection that this member itself gives up says nothing either', async () => {
+test('a peer is not reported as gone when this member itself closes the connection', async () => {
   await deliver();
   peer.reconnect();
   await deliver();
@@ -193,7 +193,7 @@ test('a member that is reached gets what follows in order', async () => {
   await deliver();
 });
 
-test('one that knows only SwarmKit’s calls gets every message all the same', async () => {
+test('a member that implements only SwarmKit’s calls still gets every message', async () => {
   peer.close();
   peer = peerAt(plain.address);
   for (let i = 0; i < 3; i += 1) await deliver();

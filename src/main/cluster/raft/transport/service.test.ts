@@ -117,7 +117,7 @@ test('a member that has moved is met where it is now, and nobody speaks for anot
   ]);
 });
 
-test('what is for another, or a proposal, is ignored', async () => {
+test('a proposal, and a message for another member, are ignored', async () => {
   const { received, send } = bench();
   await send({ type: MessageType.MsgHeartbeat, to: 5n });
   await send({ type: MessageType.MsgProp });

@@ -30,7 +30,7 @@ test('numbers are used again, and a string that went is not confused with its fo
   assert.deepEqual([strings.text(b), strings.text(c)], ['second', 'first']);
 });
 
-test('the empty string is nobody’s', () => {
+test('the empty string is always number 0, and is not reference-counted', () => {
   const strings = new Interner();
   assert.equal(strings.add(''), 0);
   strings.hold(0);

@@ -4,7 +4,7 @@ import { Random } from '../../../../shared/kit/random.ts';
 import { OverlayRows } from './overlay-rows.ts';
 import { RowPages, WORD } from './row-pages.ts';
 
-test('what is proposed is on its lists whenever one looks, whatever came and went between', () => {
+test('the overlay lists exactly the proposed rows of each node, after any additions and removals', () => {
   const random = new Random(7n);
   const rows = new RowPages();
   const overlay = new OverlayRows(rows);

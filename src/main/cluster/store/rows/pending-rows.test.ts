@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { Random } from '../../../../shared/kit/random.ts';
 import { type Pending, PendingRows } from './pending-rows.ts';
 
-test('it holds what a map would, while it grows and when it is emptied in one pass', () => {
+test('the table of pending rows behaves like a map, while it grows and when it is emptied during iteration', () => {
   const random = new Random(1n);
   const rows = new PendingRows();
   const model = new Map<string, Pending>();

@@ -22,7 +22,7 @@ const taskOf = (init: Init<Task>): Task => {
 };
 const newParts = (): SharedParts => new SharedParts((shared) => shared);
 
-test('what differs in any of its fields is another part, though the spec is one object', () => {
+test('tasks with one spec object get different shared parts if any other shared field differs', () => {
   const parts = newParts();
   const tasks = [
     taskOf({}),

@@ -78,7 +78,7 @@ test('pages that are empty serve other sizes, and memory does not grow', () => {
   assert.ok(slab.allocatedBytes <= 8 * 2 ** 20, String(slab.allocatedBytes));
 });
 
-test('a handle of nothing is refused', () => {
+test('a slab refuses a released or unknown handle', () => {
   const slab = new Slab();
   const handle = slab.add(filled(5000, 1));
   slab.release(handle);

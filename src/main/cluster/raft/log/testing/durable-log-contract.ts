@@ -28,7 +28,7 @@ export function durableLogContract(name: string, makePlace: () => Promise<LogLoc
   entryRules(check);
   snapshotRules(check);
   replacementRules(check);
-  check('[LOG1] [LOG2] whatever is done to it, and restarted when, a log reads as a list', anyRun);
+  check('[LOG1] [LOG2] a log reads like a plain list after any operations and restarts', anyRun);
 }
 
 function entryRules(check: Check): void {
