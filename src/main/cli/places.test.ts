@@ -26,14 +26,14 @@ describe('without a flag', () => {
     assert.deepEqual([bare.stateDir, bare.socket], ['/var/lib/skein', '/var/run/skein.sock']);
   });
 
-  test('an ordinary user has his own', () => {
+  test('an ordinary user has a state directory and a socket in their home directory', () => {
     const { stateDir, socket } = places([], [HOME]);
     assert.deepEqual([stateDir, socket], [OWN, `${OWN}/control.sock`]);
     const moved = places([], [HOME], { XDG_STATE_HOME: `${HOME}/state` });
     assert.equal(moved.stateDir, `${HOME}/state/skein`);
   });
 
-  test("a user who was given the machine's directory finds there what he has", () => {
+  test("a user who may write to the machine's state directory uses it, unless only their own has a node", () => {
     const machine = '/var/lib/skein';
     assert.equal(places([machine], [HOME, machine]).stateDir, machine);
     assert.equal(places([machine], [HOME]).stateDir, OWN, "another's");
@@ -45,7 +45,7 @@ describe('without a flag', () => {
     );
   });
 
-  test('commands speak to the manager that is there, his own first', () => {
+  test("commands use the control socket that exists, and prefer the user's own", () => {
     const machine = '/var/run/skein.sock';
     const own = `${OWN}/control.sock`;
     assert.equal(places([machine, own], [HOME]).socketThere, own);

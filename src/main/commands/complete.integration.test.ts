@@ -36,7 +36,7 @@ describe('completion', () => {
   });
   after(() => socket[Symbol.asyncDispose]());
 
-  test('names of commands and flags, and live names of services and nodes', async () => {
+  test('offers the names of commands and flags, and the current names of services', async () => {
     const at = ['--socket', socket.path];
     assert.deepEqual(await offered('se'), ['secret', 'service']);
     assert.deepEqual(await offered('node', 'pr'), ['promote']);
@@ -53,7 +53,7 @@ describe('completion', () => {
     assert.deepEqual(await nodes('"'), ['*', 'm1', 'w 1']);
   });
 
-  test('nothing where files or new names are right, and where no manager is', async () => {
+  test('offers nothing where a file or a new name is expected, or if no manager is reachable', async () => {
     const nowhere = ['--socket', '/nowhere/skein.sock'];
     assert.deepEqual(await offered('up', ''), ['']);
     assert.deepEqual(await offered('service', 'create', '--socket', socket.path, 'w'), ['']);

@@ -28,7 +28,7 @@ function loadedBy(...words: readonly string[]): string {
 }
 
 describe('what a run loads', () => {
-  test('the command that is named, and all of them for help and for what no command is', async () => {
+  test('only the named command is loaded, except for help and unknown commands, which load all', async () => {
     const all = Object.keys(COMMANDS);
     assert.deepEqual(await commandsFor('service', 'ls', 'x'), ['service:ls']);
     assert.deepEqual(await commandsFor('service:ls'), ['service:ls']);

@@ -117,7 +117,7 @@ describe('data outside named volumes', () => {
     assert.equal(await reasons(), '');
   });
 
-  test('[ANON5] neither is one to which a removed node has reported no write', async () => {
+  test('[ANON5] a volume to which a removed node has reported no write is not listed as left behind', async () => {
     await ranOn('removed');
     await ranOn('node1');
     await socket.store.update((tx) => {

@@ -167,7 +167,7 @@ test('[MNG141] a task on a node that is down is named, and not waited for', asyn
   assert.deepEqual(left(), []);
 });
 
-test('[MNG141] such a task is also named if the leader deletes it with its service', async () => {
+test('[MNG141] a task on a node that is down is named even if the leader deletes it with its service', async () => {
   await deploy(['web'], 'node2');
   const notes: string[] = [];
   await withCluster(socket.path, async (cluster) => {

@@ -48,7 +48,7 @@ const LIVE = { own: { current: true }, wayOut: { number: 1 } };
 const nextWith = (way: Partial<WayOut>) => linesOf({ ...LIVE, wayOut: { number: 1, ...way } })[2];
 
 describe('[RLS180] the closing lines of a failed deploy', () => {
-  test('an undone release', () => {
+  test('say that a release was undone, which release is live again, and what to fix', () => {
     assert.deepEqual(linesOf(UNDONE), [
       'Now: nothing is down; shop.test answers',
       'Release 2 has failed and was undone: release 1 is live again',
@@ -58,7 +58,7 @@ describe('[RLS180] the closing lines of a failed deploy', () => {
     assert.equal(removed[2], 'Next: fix the error above, and deploy again');
   });
 
-  test('a release that stays', () => {
+  test('say that a failed release is still live, and advise a fix before a rollback', () => {
     const [now, release, next = ''] = linesOf({ ...LIVE, services: [site(500)], stays: true });
     assert.deepEqual(
       [now, release],
@@ -71,7 +71,7 @@ describe('[RLS180] the closing lines of a failed deploy', () => {
     assert.equal(linesOf({ ...LIVE, own: { current: true, jobs: ['migrate'] } })[2], next);
   });
 
-  test('a first deploy, also one whose migration has kept the site from being created', () => {
+  test('say that a first deploy has no release to go back to, also if its migration kept the site from being created', () => {
     const migrate = { ...service('migrate', 0), isJob: true };
     const absent = { ...site(0, 0), exists: false, condition: undefined };
     for (const web of [site(0, 0), absent]) {
@@ -115,7 +115,7 @@ describe('[RLS180] the closing lines of a failed deploy', () => {
     assert.match(String(nextWith({ needsAdmin: true })), /^Next: have an admin go back/);
   });
 
-  test('the other endings', () => {
+  test('tell apart a release that is unfinished, replaced nothing, was partly undone, repaired nothing or is partly live', () => {
     const cases: readonly (readonly [Case, RegExp])[] = [
       [{ own: { outcome: 'unverified' } }, /not finished.*\nNext: wait .* history shop"$/],
       [{ own: { restorable: false, jobs: ['m'] }, good: { current: true } }, /before it replaced/],

@@ -23,7 +23,7 @@ test('a port that is in use, or of another machine, is told', async () => {
   assert.equal(port('192.0.2.1', 2377).state, 'bad');
 });
 
-test('of the kernel it is told what is missing and what for', () => {
+test('a missing kernel module is named, with its purpose and the command that loads it', () => {
   assert.equal(kernelModules(() => true).state, 'good');
   const { text, advice } = kernelModules((name) => name !== 'ip_vs');
   assert.equal(text, 'missing: ip_vs');

@@ -35,7 +35,7 @@ test("a node's public addresses are lasting ones on which it serves clients", ()
   assert.equal(found('10.0.0.1', [], '203.0.113.1:7947'), '203.0.113.1');
 });
 
-test('--public-addr replaces them until it is set to auto', () => {
+test('--public-addr replaces the detected public addresses until it is set to auto', () => {
   assert.equal(found('::', ['2001:DB8:0::5, 10.1.1.1']), '10.1.1.1 2001:db8::5');
   assert.equal(found('::', ['none']), '');
   assert.equal(found('::', ['none', 'auto']), found('::'));

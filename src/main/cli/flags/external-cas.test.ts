@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { externalCasOf } from './external-cas.ts';
 
-test('authorities outside are written as Docker writes them', () => {
+test("--external-ca takes Docker's syntax, and refuses incomplete or invalid values", () => {
   const url = 'https://ca:8888/sign';
   const [ca] = externalCasOf([`protocol=cfssl,url=${url},cacert=${import.meta.filename}`]);
   assert.deepEqual([ca?.protocol, ca?.url], [0, url]);

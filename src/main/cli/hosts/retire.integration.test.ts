@@ -151,8 +151,8 @@ test('[RET3] --delete-data is refused while the engine is stopped', async (t) =>
 
 for (const [what, lines, isGiven, isFound] of [
   ['is taken for the node if it was named', '', true, true],
-  ["is not taken for it at a manager's address", '', false, false],
-  ['is not taken for it while Skein runs there', 'running=yes', true, false],
+  ["is not taken for the node at a manager's address", '', false, false],
+  ['is not taken for the node while Skein runs there', 'running=yes', true, false],
 ] as const) {
   test(`[RET2] a host with a down node's name and no certificate ${what}`, async (t) => {
     const { text } = hostSaying(t, `hostname=debian ${lines}`);

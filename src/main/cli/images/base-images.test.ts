@@ -20,7 +20,7 @@ test('the images of a Dockerfile exclude its stages and named contexts', () => {
   }
 });
 
-test('any text yields only short words', async () => {
+test('the image names read from any Dockerfile text are single words of at most 512 characters', async () => {
   const pieces = fc.array(fc.constantFrom('\nFROM ', '\nARG A=', '$A', ...DOCKERFILE.split(/\b/)), {
     size: 'large',
   });

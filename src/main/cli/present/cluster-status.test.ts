@@ -47,7 +47,7 @@ const FIREWALL =
 const statusOf = (own: Init<ManagerReport>, ...peers: Init<PeerReport>[]) =>
   clusterStatus(StatusResponse.create({ manager: own, peers }));
 
-test('who leads, and how far each is behind', () => {
+test('the cluster status shows the leader, and how far each manager lags', () => {
   const status = statusOf(report(2), peer(1), peer(3, { lastIndex: 80, appliedIndex: 79 }));
   assert.deepEqual(
     status.members.map(({ name, leads, lag }) => [name, leads, lag]),
@@ -101,7 +101,7 @@ test('Docker Engines that take part count, and one may lead', () => {
   assert.equal(stale.leader?.name, 'm2');
 });
 
-test('one that does not answer is a warning while a majority does', () => {
+test('an unreachable manager is only a warning while a majority is reachable', () => {
   const { works, problem } = statusOf(report(1), peer(2), missing(3));
   assert.deepEqual(
     [works, problem],
@@ -114,7 +114,7 @@ test('one that does not answer is a warning while a majority does', () => {
   );
 });
 
-test('without a quorum it says who is missing, and what to do', () => {
+test('without a quorum, the cluster status names the unreachable managers and says what to do', () => {
   const alone = statusOf(report(1, { leader: 0n }), missing(2), missing(3));
   assert.equal(alone.works, false);
   assert.equal(

@@ -95,7 +95,7 @@ test('an object has the fields that templates for Docker ask for', () => {
   assert.equal(shown(Network, network, networkText), 'front swarm 10.1.0.0/24');
 });
 
-test('lists: a line for each, or a table with Docker’s titles', () => {
+test('a template prints a list as one line per row, or as a table with Docker’s column titles', () => {
   const shape = [
     { title: 'id', cell: ([id]: readonly string[]) => id ?? '' },
     { title: 'desired', cell: ([, state]: readonly string[]) => state ?? '' },

@@ -90,7 +90,7 @@ test('wrapping loses nothing but the spaces it breaks at', async () => {
 const dataJson = (bytes: Uint8Array): unknown =>
   withoutEmpty(messageJson(Config, Config.create({ spec: { data: bytes } })));
 
-test('messages as JSON: words, times, spans, counts, bytes', () => {
+test('messages as JSON have readable enums, times, durations, counts and bytes', () => {
   const service = Service.create({
     id: 'x',
     meta: { createdAt: { seconds: 1_700_000_000, nanos: 5_000_000 } },
@@ -226,7 +226,7 @@ test('an engine outage shows in the lists of tasks and nodes, whatever the leade
   assert.partialDeepStrictEqual(nodeJson(node), { message });
 });
 
-test('ages', () => {
+test('an age is printed in seconds, minutes, hours or years, according to its size', () => {
   for (const [ms, text] of [
     [0, 'less than a second'],
     [1000, '1 second'],

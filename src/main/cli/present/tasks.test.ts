@@ -30,7 +30,7 @@ test('the tasks of a slot are listed the newest first, wherever they ran', () =>
     );
 });
 
-test('those of a global service are listed node by node', () => {
+test('the tasks of a global service are listed node by node', () => {
   assert.equal(
     order(0, (nodeId) => nodeId),
     'abc',

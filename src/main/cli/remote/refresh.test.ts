@@ -48,7 +48,7 @@ test('[REM9] a context learns managers with their host keys, and drops those tha
   assert.deepEqual(promoted.addresses, [at('c'), 'ssh://alias-b']);
 });
 
-test('[REM9] a manager that is down is kept, but not gained', () => {
+test('[REM9] a context keeps a manager that is down, but adds none that is down', () => {
   const outage = news('abc', 'a', at('a'), { down: 'bc' });
   const during = refreshed({ addresses: [at('a'), at('b')] }, outage);
   assert.deepEqual(during.addresses, [at('a'), at('b')]);

@@ -15,7 +15,7 @@ const judgement = (ready: number, more: Partial<Judgement> = {}): Judgement => (
   ...more,
 });
 
-test('elsewhere than on a terminal: a line for each transition and each new count', () => {
+test('without a terminal, progress prints a line for each task transition and each new count', () => {
   const terminal = new FakeTerminal();
   const progress = progressOn(terminal, false);
   const failed = { task: 'web.1', state: TaskState.FAILED, error: 'exit 3' };
@@ -40,7 +40,7 @@ test('of a large service only the count is told', () => {
   assert.equal(terminal.stderr, 'web: 7/1000 ready\n');
 });
 
-test('on a terminal: a bar for each service, drawn over itself, with its whole problem', () => {
+test('on a terminal, progress redraws a bar for each service, with its whole problem', () => {
   const terminal = new FakeTerminal({ live: true, columns: 80 });
   const progress = progressOn(terminal, false);
   progress.update('web', judgement(1, { problem: `web.2: ${'no suitable node '.repeat(8)}end` }));
@@ -67,7 +67,7 @@ test('of many services those that are not ready have a bar, up to a screenful', 
   assert.match(last, /^991 of 1000 services are ready$/m);
 });
 
-test('nothing is shown to those who want nothing', () => {
+test('quiet progress prints nothing', () => {
   const terminal = new FakeTerminal({ live: true });
   progressOn(terminal, true).update('web', judgement(1));
   assert.equal(terminal.stderr, '');

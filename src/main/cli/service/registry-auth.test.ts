@@ -63,7 +63,7 @@ test('credentials come from the file or from the program that keeps them, as eng
   }
 });
 
-test('of many services each gets what is known of its registry, and others go without', () => {
+test("each service gets the login of its image's registry, or none if there is no such login", () => {
   const folder = mkdtempSync(join(tmpdir(), 'skein-docker-'));
   try {
     const auths = { 'ghcr.io': { auth: Buffer.from('ada:a').toString('base64') } };

@@ -51,7 +51,7 @@ async function setUp(t: TestContext) {
   };
 }
 
-test('[SET120] the node keeps its options, and gets the token of its current role', async (t) => {
+test('[SET120] a node that joins again keeps its options, and gets the token of its current role', async (t) => {
   const { input, run } = await setUp(t);
   const lines = `SKEIN_OPTIONS="--label a=b --join-addr 10.0.0.2:2377"\n${JOINING_NOTE}\n`;
   await run(factsWith(certificate));

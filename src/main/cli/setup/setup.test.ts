@@ -20,7 +20,7 @@ const found = (changes: string, wanted: Partial<Wanted> = {}): string =>
     ...wanted,
   }).join('\n');
 
-test('the units are those of the packages', () => {
+test('set-up writes the same systemd units as the packages contain', () => {
   for (const role of ROLES) {
     const path = join(import.meta.dirname, `../../../../packaging/systemd/skein-${role}.service`);
     assert.equal(unitText(role, '/usr/bin/skein'), readFileSync(path, 'utf8'));

@@ -27,7 +27,7 @@ const recordOf = (file: string): ClusterRecord => ({
   workers: [],
 });
 
-test('without a name the file that is here is taken, and what stands over it', async () => {
+test('without a file name, cluster.yaml is read, or else compose.yaml with its override file', async () => {
   await assert.rejects(
     clusterFiles(undefined, undefined),
     /cannot find cluster\.yaml or compose\.yaml/,

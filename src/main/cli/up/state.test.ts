@@ -67,7 +67,7 @@ describe('the state of a cluster', () => {
     assert.deepEqual(await readdir(join(directory, 'app/.skein')), ['old']);
   });
 
-  test('one at a time; a lock whose holder is gone is void', async () => {
+  test('has one lock holder at a time, and a lock whose holder is gone is ignored', async () => {
     await withLock(directory, async () => {
       await assert.rejects(
         withLock(directory, () => Promise.resolve()),

@@ -25,7 +25,7 @@ const create = (name: string, label: string): Promise<unknown> =>
 describe('commands for the cluster and what it holds', () => {
   useCluster();
 
-  test('the cluster: its managers, and why nothing can be decided', async () => {
+  test('cluster status shows the managers, and fails without a quorum', async () => {
     const terminal = new FakeTerminal();
     await assert.rejects(run('cluster:status', [], terminal), (error) => {
       assert.ok(error instanceof CommandError);
@@ -74,14 +74,14 @@ describe('commands for the cluster and what it holds', () => {
     assert.deepEqual([...backup.pieces()].map(String), ['all there is']);
   });
 
-  test('the cluster: a new key for the log of this manager', async () => {
+  test('cluster rotate-data-key reports that it has rotated the raft encryption key', async () => {
     assert.match(
       (await run('cluster:rotate-data-key', [])).stdout,
       /^Rotated this manager's raft encryption key/,
     );
   });
 
-  test('the cluster: settings and tokens', async () => {
+  test('cluster token prints and rotates join tokens, and cluster update changes settings', async () => {
     const text = (await run('cluster:token', ['worker'])).stdout;
     assert.match(text, /^SWMTKN-1-w\n/);
     assert.match(text, /skein worker --join-addr 10\.0\.0\.1:2377 --join-token SWMTKN-1-w\n/);
@@ -116,7 +116,7 @@ describe('commands for the cluster and what it holds', () => {
     );
   });
 
-  test('networks, secrets and configs', async () => {
+  test('networks, secrets and configs are created, shown and removed, but not removed while in use', async () => {
     await run('network:create', [
       '--subnet',
       '10.9.0.0/24',

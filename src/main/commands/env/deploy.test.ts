@@ -179,7 +179,7 @@ test('[ENV19] config prints the name of the stack whose values it shows', async 
   assert.match((await run('stack:config', '--stack=shop-staging')).stdout, /^name: shop-staging$/m);
 });
 
-test('[ENV11] an older manager refuses the key', async (t) => {
+test('[ENV11] under an older leader, deploying with stored variables and importing them are refused', async (t) => {
   const features = FEATURE_NAMES.filter((name) => name !== 'variables');
   const managers = [ManagerFeatures.create({ name: 'old', leader: true, features })];
   const operations = { ListFeatures: () => ({ managers }) };
@@ -261,7 +261,7 @@ test('[ENV13] config and build connect only for a stored value', async (t) => {
     assert.deepEqual(await build(keys), { hasConnected: true, values: [value] }, keys);
 });
 
-test('[ENV13] "skein up" reads .env, the console refuses the key, and short names work', async (t) => {
+test('[ENV13] with "variables: cluster", "skein up" reads .env, the console refuses the file, and short names work', async (t) => {
   const { path, file, write } = await open(t);
   await write('.env', 'SECRET_1=laptop');
   const [spec] = desiredCluster(await clusterFiles(file, join(path, 'state'))).services;
@@ -278,7 +278,7 @@ test('[ENV13] "skein up" reads .env, the console refuses the key, and short name
   );
 });
 
-test('[ENV9] a run of a service that is not deployed gets them', async (t) => {
+test('[ENV9] a run of a service that is not deployed gets the stored variables', async (t) => {
   const { socket, file, write, importText } = await open(t);
   await write('.env', 'SECRET_1=laptop');
   await importText('SECRET_1=live');
@@ -334,7 +334,7 @@ const versionOf = ([keys, top = '']: (typeof USES)[number], version: number): st
 const namesOnly = (message: RegExp) => (error: Error) =>
   message.test(error.message) && !/hunter/.test(error.message);
 
-test("[CHG52] files without the key may not replace a stored value by this machine's", async (t) => {
+test('[CHG52] files without "variables: cluster" may not replace a stored value by this machine\'s', async (t) => {
   for (const use of USES) {
     const { write, importText, deploy } = await open(t, versionOf(use, 1));
     await importText('SECRET_1=hunter-live');
@@ -371,7 +371,7 @@ test('[CHG53] a rollback to before a stored value was replaced is dangerous', as
   }
 });
 
-test('[ENV17] without the key, a plan says that --env-file leaves env_file alone', async (t) => {
+test('[ENV17] without "variables: cluster", a plan says that --env-file leaves env_file alone', async (t) => {
   const { run, write } = await open(t, FILE.replace(KEY, ''));
   const dotEnv = await write('.env', 'SECRET_1=live');
   const staging = await write('staging.env', 'SECRET_1=test');

@@ -111,7 +111,7 @@ test('[ENV5] past the size limit nothing changes', async (t) => {
 
 const YES = ['--yes', '-'];
 
-test('[ENV21] references follow, and the commands name the values that change with them', async (t) => {
+test('[ENV21] a variable follows the variables that it refers to, and commands name the values that a change affects', async (t) => {
   const { env, stored } = await open(t);
   await env('import', YES, 'URL=${HOST}:${PORT:-80}/${COMPOSE_PROJECT_NAME}\nHOST=a\nPORT=1');
   await assert.rejects(env('set', ['HOST'], 'b'), /replaces HOST .* this also changes URL\./);

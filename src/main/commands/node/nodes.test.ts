@@ -8,7 +8,7 @@ import { NodeStatusState } from '../../../shared/wire/gen/types.ts';
 describe('commands for nodes', () => {
   useCluster();
 
-  test('nodes: list, filter, label, drain, remove', async () => {
+  test('nodes are listed, filtered, labelled and drained, and a manager is not removed', async () => {
     assert.deepEqual(await lines('node:ls', '-q'), ['node1', 'node2']);
     assert.deepEqual(await lines('node:ls', '-q', '--filter', 'label=zone=a'), ['node2']);
     assert.deepEqual(await lines('node:ls', '-q', '--filter', 'role=manager'), ['node1']);
@@ -37,7 +37,7 @@ describe('commands for nodes', () => {
     await fails('node:rm', ['m1'], /node m1 is a cluster manager.*; run "skein node demote m1"$/);
   });
 
-  test('nodes: promote and demote, with what stands in the way', async () => {
+  test('node promote and node demote say why a role cannot change, or has not changed yet', async () => {
     await fails('node:promote', ['m1', 'nope'], /^node nope not found$/);
     const same = await run('node:promote', ['m1']);
     assert.deepEqual([same.stdout, same.stderr], ['m1\n', 'Node m1 is already a manager\n']);

@@ -22,7 +22,7 @@ import {
 describe('service update', () => {
   useCluster();
 
-  test('service update adds, removes, scales, goes back', async () => {
+  test("a service's variables, image and arguments are updated and rolled back, and the service is scaled", async () => {
     await run('service:create', [
       '-d',
       '--name',

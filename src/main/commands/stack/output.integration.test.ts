@@ -77,7 +77,7 @@ const build = (code: string): Promise<void> =>
   docker.prepare([Buffer.from(code)], process.arch === 'x64' ? 'amd64' : process.arch);
 
 describe('[RLS20] the output of a deploy', { concurrency: true }, () => {
-  test('an application with a build and a migration', async () => {
+  test('is brief for an application with a build and a migration, whether the deploy succeeds or fails', async () => {
     docker.write('progress', 'a line of Docker\n'.repeat(40));
     await build('one');
     assert.match((await deploy('app', ordinary())).text, /"uts" is ignored/);
@@ -118,7 +118,7 @@ describe('[RLS20] the output of a deploy', { concurrency: true }, () => {
     assert.match(broken.text, /cannot build the image[^]* 100\nNo service was changed/);
   });
 
-  longTest('thirty services', async () => {
+  longTest('is brief for thirty services, whether the deploy succeeds or fails', async () => {
     await deploy('many', many(1));
     const good = await deploy('many', many(2));
     assert.ok(good.lines < 13, good.text);
@@ -130,7 +130,7 @@ describe('[RLS20] the output of a deploy', { concurrency: true }, () => {
     );
   });
 
-  longTest('fifty replicas, and a timeout', async () => {
+  longTest('is brief for fifty replicas, also after a timeout', async () => {
     await deploy('wide', web('web:1'));
     const good = await deploy('wide', web('web:2'));
     assert.ok(good.lines < 13, good.text);

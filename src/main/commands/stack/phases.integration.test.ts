@@ -326,7 +326,7 @@ describe('the sent files of a completed job', { concurrency: true }, () => {
     });
   }
 
-  test('[RLS96] they are a problem after an interrupted deploy, but not while it runs', async () => {
+  test('[RLS96] files that stay are a problem after an interrupted deploy, but not while the deploy runs', async () => {
     await using project = await withChangedSource('quit', twoJobs(0));
     const slow = twoJobs(1).replace('"0", skein', '"600000", skein');
     const ended = assert.rejects(project.deploy(slow, 'quit'));

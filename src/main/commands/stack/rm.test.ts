@@ -159,7 +159,7 @@ async function openLab(t: TestContext) {
   };
 }
 
-test("[VAPI72] it asks, and leaves nothing of a stack but its backups' records", async (t) => {
+test("[VAPI72] stack rm --volumes asks first, and leaves nothing of a stack but its backups' records", async (t) => {
   const lab = await openLab(t);
   await lab.volume('shop_old_data', 'shop_old', {});
   await lab.volume('shop_old_cache', 'shop_old');
@@ -198,7 +198,7 @@ test("[VAPI72] it asks, and leaves nothing of a stack but its backups' records",
   assert.match((await lab.rm('--volumes', 'shpo')).stderr, /stack shpo has no services or volumes/);
 });
 
-test('[VAPI72] it deletes the built images that no other stack uses', async (t) => {
+test('[VAPI72] stack rm --volumes deletes the built images that no other stack uses', async (t) => {
   const lab = await openLab(t);
   const images = ['shop/web', 'shop/web', 'shop/pushed', 'shop_old/web'].map((name, at) =>
     ImageRecord.create({ name, digest: `sha256:${String(at).repeat(64)}`, isBuilt: at !== 2 }),
@@ -249,7 +249,7 @@ for (const isRemovedFirst of [false, true]) {
   });
 }
 
-test('[VAPI74] it fails with what is left, and can be repeated', async (t) => {
+test('[VAPI74] stack rm --volumes fails with a list of what is left, and can be repeated', async (t) => {
   const lab = await openLab(t);
   await lab.worker(NodeStatusState.DOWN);
   await assert.rejects(lab.rm('--volumes', '--yes', 'shop'), /any volumes on node w1/);
@@ -306,7 +306,7 @@ test('[VAPI72] a volume that is reported after the question is not deleted', asy
   assert.match(notes.join(), /a{64} stays: it was not in the confirmed list/);
 });
 
-test('[VAPI72] it lists copies and set-aside data, and warns as a plain removal does', async (t) => {
+test('[VAPI72] stack rm --volumes lists copies and set-aside data, and warns as a plain removal does', async (t) => {
   const lab = await openLab(t);
   await lab.volume('shop_data', 'shop', {
     standbys: [{ place: W1, directory: 'copy' }],
@@ -392,7 +392,7 @@ test('[VAPI75] a volume stays external until a deploy declares it as its own', a
   assert.deepEqual(declared.map(({ value }) => value.name).toSorted(), kept);
 });
 
-test('[VAPI74] it fails while a node that is up has not reported', async (t) => {
+test('[VAPI74] stack rm --volumes fails while a node that is up has not reported its volumes', async (t) => {
   const lab = await openLab(t);
   await lab.worker(NodeStatusState.READY);
   await assert.rejects(
@@ -401,7 +401,7 @@ test('[VAPI74] it fails while a node that is up has not reported', async (t) => 
   );
 });
 
-test('[VAPI74] it fails while a node has set-aside data that no record names', async (t) => {
+test('[VAPI74] stack rm --volumes fails while a node has set-aside data that no record names', async (t) => {
   const lab = await openLab(t);
   await lab.volume('shop_data', 'shop', {});
   lab.holds([
@@ -513,7 +513,7 @@ test("[PRV2] a node's own volume keeps a name from becoming a preview, but one w
   assert.deepEqual([lab.onDisk(), lab.stored()], [['shop-pr-1_cache'], []]);
 });
 
-test('[VAPI72] under an older leader it changes nothing', async () => {
+test('[VAPI72] under an older leader, stack rm --volumes changes nothing', async () => {
   await using old = await openControlSocket({ hasVolumes: false });
   const spec = { annotations: { name: 'shop_web', labels: labelsOf('shop') } };
   await old.store.update((tx) => tx.services.create(Service.create({ id: 'web', spec })));

@@ -74,7 +74,7 @@ describe('stack commands', () => {
     );
   });
 
-  test('what the files have not stays, unless --prune', async () => {
+  test('a service that is no longer in the files stays, unless --prune is given', async () => {
     await run('deploy', FILE, '--detach');
     const update = [
       'update service shop_web',

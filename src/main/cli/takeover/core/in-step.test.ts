@@ -28,7 +28,7 @@ test('a manager that has applied less than the one that was asked, or does not a
   assert.deepEqual(of({ manager, peers }), ['h3', 'h4', 'h5']);
 });
 
-test('of an engine the leader knows how far it is, whoever that is', () => {
+test("whether a Docker Engine lags is taken from the leader's report, whichever Skein manager leads", () => {
   const engine = { ...peer(2n), engine: true };
   const followers = [{ raftId: 2n, matchIndex: 39 }];
   const leader = { ...report(1n, 40, 1n), followers };
