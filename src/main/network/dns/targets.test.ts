@@ -21,7 +21,7 @@ const OPEN = EntryNode.create({ listeners: [{ host: '0.0.0.0' }] });
 
 const node = (state: NodeStatusState, message = '') => Node.create({ status: { state, message } });
 
-test('[DNS2] the health of an entry node', () => {
+test('[DNS2] an entry node is healthy, failed, excluded or unknown, according to its state and its listeners', () => {
   const drained = Node.create({
     ...node(DOWN),
     spec: { availability: NodeSpecAvailability.DRAIN },

@@ -128,7 +128,7 @@ test(
 );
 
 test(
-  '[AWAY4] so are those of a node that is removed just after its daemon has died',
+  '[AWAY4] the tasks of a node that is removed just after its daemon has died are fenced',
   { skip },
   async (t) => {
     const { store, mesh, pooled } = await setUp(t, true);

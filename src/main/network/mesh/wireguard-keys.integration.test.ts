@@ -25,7 +25,7 @@ test('the private key is clamped, so the kernel recognizes it as unchanged', () 
 
 const hasNoWg = spawnSync('wg', ['--version']).error !== undefined;
 
-test('wg computes the same public key', { skip: hasNoWg && 'wg is not installed' }, () => {
+test('the public key equals that of wg pubkey', { skip: hasNoWg && 'wg is not installed' }, () => {
   const { stdout } = spawnSync('wg', ['pubkey'], { input: keys.privateKey, encoding: 'utf8' });
   assert.equal(stdout.trim(), keys.publicKey);
 });

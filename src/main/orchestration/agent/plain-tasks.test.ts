@@ -71,7 +71,7 @@ for (const [name, written] of VERSIONS) {
   });
 }
 
-test('[AGT16] a crash on the way is made good by the next start', async () => {
+test('[AGT16] the next start completes the takeover of an unencrypted task database that a crash has interrupted', async () => {
   const directory = await oldDatabase(withSum);
   const plain = join(directory, 'tasks.mdb');
   const copy = `${directory}.copy`;
@@ -90,7 +90,7 @@ test('[AGT16] a crash on the way is made good by the next start', async () => {
   }
 });
 
-test('[AGT16] of a damaged one nothing is taken over, which is said, and nothing stays', async () => {
+test('[AGT16] a corrupt unencrypted task database is discarded with a warning, and no readable copy of it stays', async () => {
   const directory = await oldDatabase(withSum);
   const printed: string[] = [];
   const log = { ...silentLog, warn: (_: object, text: string) => void printed.push(text) };

@@ -52,7 +52,7 @@ test('[AGT7] what gathers goes in one call, one call at a time, the newest of ea
   assert.deepEqual(calls.texts.slice(1), [`b=${RUNNING}`]);
 });
 
-test('[AGT7] what failed is sent in the next session, with what is newer', async () => {
+test('[AGT7] statuses whose report failed are sent in the next session, unless newer ones replace them', async () => {
   const first = new Calls();
   const failures: unknown[] = [];
   const reporter = new Reporter((error) => void failures.push(error));
@@ -86,7 +86,7 @@ test('[AGT7] a call of an old session that fails late does not harm the new one'
   assert.deepEqual(fresh.texts, [`a=${RUNNING}`]);
 });
 
-test('[AGT7] a manager that knows none of it ends the matter', async () => {
+test('[AGT7] a report that the manager answers with NotFound is not repeated', async () => {
   const calls = new Calls();
   const reporter = new Reporter(assert.ifError);
   reporter.open(calls.send);

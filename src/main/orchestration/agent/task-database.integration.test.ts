@@ -70,7 +70,7 @@ test('[AGT13] a damaged database is begun anew, and that is said', async () => {
   }
 });
 
-test('while it is being closed it is as if empty, and takes nothing more', async () => {
+test('a task database that is closing reads as empty, and ignores writes', async () => {
   const directory = await mkdtemp(join(tmpdir(), 'skein-tasks-'));
   try {
     const database = new TaskDatabase(directory, KEY);

@@ -218,7 +218,7 @@ test('[CTL56] a forced rotation begins with a root that the old one vouches for'
   assert.equal(pem(named?.caCert), old.certificatePem, 'it signs for no other root than before');
 });
 
-test('[CTL58] who signs for a root outside must be reached when nobody else can, and must vouch for the next', async () => {
+test("[CTL58] without the root's key, a rotation needs a reachable external CA that cross-signs the next root", async () => {
   const bench = new Bench();
   const old = await RootCa.create(bench.nowMs);
   const next = await RootCa.create(bench.nowMs);

@@ -48,7 +48,7 @@ const exists = (kind: string) => ({
   text: `${kind} A already exists`,
 });
 
-test('[CTL41] names are unique', async () => {
+test('[CTL41] the names of secrets, and those of configs, are unique regardless of case', async () => {
   const bench = new Bench();
   await bench.call('CreateSecret', { spec: spec('a') });
   await bench.call('CreateConfig', { spec: spec('a') });
@@ -56,7 +56,7 @@ test('[CTL41] names are unique', async () => {
   assert.deepEqual(await bench.refusal('CreateConfig', { spec: spec('A') }), exists('config'));
 });
 
-test('[CTL42] ids must be given and known', async () => {
+test('[CTL42] a request for a secret or config is refused if it is incomplete or its ID is unknown', async () => {
   const bench = new Bench();
   const version = { index: 1 };
   for (const [refused, expected] of [
@@ -105,7 +105,7 @@ test('[CTL42] ids must be given and known', async () => {
   }
 });
 
-test('[CTL43] only labels change, and only in sequence', async () => {
+test('[CTL43] an update of a secret or config changes only its labels, and needs the current version', async () => {
   const bench = new Bench();
   const { secret } = await bench.call('CreateSecret', { spec: spec('a') });
   const { config } = await bench.call('CreateConfig', { spec: spec('a') });
@@ -164,7 +164,7 @@ test('[CTL44] what a service names is not removed, and the services are listed',
   assert.deepEqual([await removeSecret(), await removeConfig()], [undefined, undefined]);
 });
 
-test('[CTL45] lists take what any name or prefix finds, then want the labels', async () => {
+test('[CTL45] a list of secrets has those that match any name or prefix filter, and also the label filter', async () => {
   const bench = new Bench();
   const ids = new Map<string, string>();
   for (const [name, label] of [

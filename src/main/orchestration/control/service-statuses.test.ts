@@ -43,7 +43,7 @@ async function statusOf(mode: Mode, rows: readonly Row[], nodes = 0) {
   return [status?.desiredTasks, status?.runningTasks, status?.completedTasks];
 }
 
-test('[CTL84] desired, running and completed tasks of each mode', async () => {
+test('[CTL84] a service status counts the desired, running and completed tasks in each mode', async () => {
   const usual: readonly Row[] = [
     [RUNNING, RUNNING],
     [RUNNING, SHUTDOWN],
@@ -98,7 +98,7 @@ test('[CTL84] a slot counts once, and a node also where its task has failed for 
   }
 });
 
-test('[CTL84] one status for each id asked for, in that order', async () => {
+test('[CTL84] ListServiceStatuses returns one status for each requested ID, in the order of the request', async () => {
   const bench = new Bench();
   const { statuses } = await bench.call('ListServiceStatuses', { services: ['b', 'a', 'b'] });
   assert.deepEqual(

@@ -102,7 +102,7 @@ test('[CTL92] labels leave room for their object and its next change', async () 
   );
 });
 
-test('[CTL2] names are unique, upper and lower case alike', async () => {
+test('[CTL2] service names are unique regardless of case', async () => {
   const bench = new Bench();
   await created(bench, web());
   assert.deepEqual(await bench.refusal('CreateService', { spec: named('Web') }), {
@@ -211,7 +211,7 @@ test('[CTL5] a published port belongs to one service, but for two on hosts', asy
   }
 });
 
-test('[CTL5] ports that the allocator gave are taken too, and a service never conflicts with itself', async () => {
+test('[CTL5] a port that the allocator has assigned is refused to other services, but not to its own', async () => {
   const bench = new Bench();
   await withIngress(bench);
   const service = await created(bench, web(publishing(port(0))));
@@ -524,7 +524,7 @@ test('[CTL16] services are listed by runtime, with the generic kinds in lower ca
 const waitingFor = (name: string, need: string, word = 'healthy'): Spec =>
   web({ annotations: { name, labels: { [`com.skein.depends-on.${need}`]: word } } });
 
-test('[CTL94] services that would wait for each other are refused, and labels that say nothing', async () => {
+test('[CTL94] circular dependencies between services, and unknown dependency conditions, are refused', async () => {
   const bench = new Bench();
   await created(bench, waitingFor('a', 'b'));
   await created(bench, waitingFor('b', 'c'));

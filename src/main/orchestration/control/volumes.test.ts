@@ -33,7 +33,7 @@ test('[CTL70] a volume is checked, and its secrets must exist', async () => {
   }
 });
 
-test('[CTL71] labels and availability change, nothing else', async () => {
+test('[CTL71] an update of a volume changes only its labels and availability', async () => {
   const bench = new Bench();
   const { volume } = await bench.call('CreateVolume', { spec: spec('a', { group: 'g' }) });
   const base = { volumeId: volume?.id ?? '', volumeVersion: volume?.meta.version };
@@ -89,7 +89,7 @@ test('[CTL72] a volume in use stays, an unused one waits for its plugin, force f
 });
 const PUBLISHED = { nodeId: 'n', state: 1, publishContext: {}, message: '' } as const;
 
-test('[CTL73] volumes are filtered by group and driver too', async () => {
+test('[CTL73] volumes are filtered by group and by driver', async () => {
   const bench = new Bench();
   await bench.call('CreateVolume', { spec: spec('a', { group: 'g' }) });
   await bench.call('CreateVolume', { spec: spec('b', { driver: { name: 'other' } }) });

@@ -256,7 +256,7 @@ test('[DSP7] a slow reader gets the newest state, however much happened meanwhil
   assert.deepEqual([message.resultsIn, changesOf(message)], ['3', ['update task/t299']]);
 });
 
-test('agents of old hear all their tasks at each change', async () => {
+test("the legacy Tasks stream sends all of a node's tasks at each change", async () => {
   await using bench = await Bench.open();
   await bench.createTask('a');
   await bench.createTask('early', { status: { state: TaskState.PENDING } });

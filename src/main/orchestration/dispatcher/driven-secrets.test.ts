@@ -53,7 +53,7 @@ test('[DSP16] a driver is asked for each task, before the task is sent', async (
   assert.deepEqual(changesOf(await inbox.next()), ['remove secret/plain', 'remove secret/kept']);
 });
 
-test('[DSP16] what is for one task has an id of its own, and goes with the task', async () => {
+test("[DSP16] a driver's secret for a single task has an ID of its own, and is removed when the task ends", async () => {
   await using bench = await Bench.open();
   driver(bench, true);
   await bench.createSecret('kept', { name: 'vault' });

@@ -29,7 +29,7 @@ test('loops go on in the order in which they came, a few in each turn', async ()
   assert.ok(turns.size >= 6, `100 loops went on in ${turns.size} turns`);
 });
 
-test('nobody goes on before the time is over', async () => {
+test('a loop does not continue before its batching window is over', async () => {
   const pace = new Pace(20, REAL_TURNS);
   const fromMs = performance.now();
   await pace.turn();

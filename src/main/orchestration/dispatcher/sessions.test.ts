@@ -26,7 +26,7 @@ test('a session begins with all that a node must know, when READY is committed',
   assert.deepEqual(bench.node(), { state: READY, message: '' });
 });
 
-test('a node without a description, or that is unknown to the store', async () => {
+test('a node without a description gets a session, and a node that the store does not know is refused', async () => {
   await using bench = await Bench.open();
   const stream = bench.calls.open('n1', 'Session', {});
   assert.equal((await stream.next()).node?.description, undefined);
@@ -34,7 +34,7 @@ test('a node without a description, or that is unknown to the store', async () =
   await assert.rejects(outsider.ended, status(Code.UNKNOWN, 'node not found'));
 });
 
-test('[DSP13] the message is sent again when the node, the cluster or the managers change', async () => {
+test('[DSP13] the session message is sent again when the node, the cluster or the managers change', async () => {
   await using bench = await Bench.open(['n1', 'n2']);
   const { stream, sessionId } = await bench.register('n1');
   await bench.write((tx) => {
@@ -328,7 +328,7 @@ test('[DSP15] stopping ends every stream and, as leader, says where the nodes ar
   await assert.rejects(bench.calls.open('n1', 'Session', {}).ended, late);
 });
 
-test('[DSP15] a leadership that was lost leaves it stopped, and another may begin', async () => {
+test('[DSP15] a dispatcher that has lost leadership refuses sessions until it leads again', async () => {
   await using bench = await Bench.open();
   await bench.register();
   bench.log.loseLeadership();

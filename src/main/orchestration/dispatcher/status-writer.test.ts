@@ -74,7 +74,7 @@ test('a stream of reports gathers for some windows, and no longer', (t) => {
   assert.deepEqual(batches, [windowsMax * busyCalls, windowsMax * busyCalls]);
 });
 
-test('a stream that ends is written a window later', (t) => {
+test('a stream of reports is written one window after it ends', (t) => {
   const { batches, calls, pass } = open(t);
   calls(busyCalls);
   pass();
@@ -84,14 +84,14 @@ test('a stream that ends is written a window later', (t) => {
   assert.deepEqual(batches, [busyCalls + 1]);
 });
 
-test('what is enough for a commit does not wait for more than its window', (t) => {
+test('a batch with enough reports for a commit is written after one window', (t) => {
   const { batches, calls, pass } = open(t);
   calls(enoughReports);
   pass();
   assert.deepEqual(batches, [enoughReports]);
 });
 
-test('few calls of many reports each are no stream', (t) => {
+test('a few calls with many reports each do not extend the batching window', (t) => {
   const { batches, call, pass } = open(t);
   call(busyCalls);
   call(busyCalls);

@@ -82,7 +82,7 @@ test('[MNG84] [MNG93] an exit is excused while another service of the stack star
   for (const scene of scenes) assert.ok(await isExcused(scene), JSON.stringify(scene));
 });
 
-test('[MNG93] any other exit is a crash', async () => {
+test('[MNG93] an exit counts as a crash unless the task may be waiting for another service of its stack to start', async () => {
   const scenes: Scene[] = [
     { afterMs: 61_000 },
     { states: [STARTING], afterMs: 301_000 },

@@ -122,7 +122,7 @@ test('[LEAD2] a key is looked at after each mark, and by one look at a time', as
   assert.ok(reconciled.length < 50, 'marks merge');
 });
 
-test('[LEAD3] who has much to do holds up nobody, and 16 looks are open at most', async () => {
+test('[LEAD3] a busy controller holds up no other, and runs at most 16 reconciliations at a time', async () => {
   const lab = new LeaderLab();
   for (let i = 0; i < 40; i += 1) await addService(lab, `s${i}`);
   let open = 0;

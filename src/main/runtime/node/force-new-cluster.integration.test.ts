@@ -263,7 +263,7 @@ describe('force-new-cluster', () => {
     await place.stop();
   });
 
-  test('[NODE13] killed at any moment, it leaves the group of before or that of one', async () => {
+  test('[NODE13] a kill at any moment leaves either the old raft group or the new group of one', async () => {
     const outcomes = new Set<number>();
     for (const afterMs of [0, 2, 6, 15, 1000]) {
       const place = await copyOf(survivor);

@@ -96,7 +96,7 @@ describe('founding', () => {
     return stateDir;
   };
 
-  test('the first objects: a cluster, this manager and its networks', async () => {
+  test("creates the cluster object, the manager's node and the ingress network", async () => {
     const again = await run(await copy(), (node) => {
       node.manager?.store.view((view) => {
         const own = view.nodes.get(node.nodeId);
@@ -121,7 +121,7 @@ describe('founding', () => {
     assert.deepEqual(again, facts);
   });
 
-  test('[NODE2] what was written is there after each start, and who it is stays', async () => {
+  test("[NODE2] the stored objects and the node's identity survive each restart", async () => {
     const stateDir = await copy();
     for (const id of ['a', 'b']) {
       await run(stateDir, async (node) => {

@@ -191,7 +191,7 @@ test('[NODE15] of two managers, one that never heard that it was let in brings t
   assert.deepEqual([...raftIdsHeld(stored?.headers ?? {})], [raftId]);
 });
 
-test('[NODE15] one that was removed before it heard that it was let in is let in as somebody new', async (t) => {
+test('[NODE15] a manager that was removed before it learned that it had joined joins again with a new raft ID', async (t) => {
   const { directory, ends, options, raftId } = await letIn(t, 'third');
   await withFirstManager(directory, (channel) =>
     channel.service('RaftMembership').Leave({ node: { raftId } }),

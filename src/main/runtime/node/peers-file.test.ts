@@ -13,7 +13,7 @@ async function folder() {
 
 const peer = (nodeId: string, addr: string): Peer => Peer.create({ nodeId, addr });
 
-test('[NODE4] what is written is read again, sorted by node, for this user only', async () => {
+test('[NODE4] the peers file is read back sorted by node, and only its owner may read it', async () => {
   await using here = await folder();
   assert.deepEqual(await readPeers(here.path), []);
   await writePeers(here.path, [peer('b', 'hb:1'), peer('a', '[::1]:2')]);

@@ -9,7 +9,7 @@ import { lockStateDir, StateInUseError } from './state-lock.ts';
 
 const MODULE = new URL('state-lock.ts', import.meta.url).href;
 
-test('[NODE18] one at a time has a state directory, whatever its path, and the dead are in nobody’s way', async () => {
+test("[NODE18] one process at a time locks a state directory, however long its path, and a dead process's lock is ignored", async () => {
   const root = await mkdtemp(join(tmpdir(), 'skein-lock-'));
   const stateDir = join(root, 'd'.repeat(120));
   try {

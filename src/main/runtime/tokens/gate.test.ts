@@ -131,7 +131,7 @@ test('[TOK35] a command that could not start is hidden from the roles that see n
   assert.deepEqual(seen, [hidden, hidden, hidden, reason, reason]);
 });
 
-test('[TOK5] a response that is ready after the removal is not sent', async () => {
+test('[TOK5] a response that becomes ready after its token was removed is not sent', async () => {
   const gate = await gateFor('viewer', {
     next: async ({ write }): Promise<void> => {
       await gate.remove();

@@ -246,7 +246,7 @@ test('alerts, with three managers', async (t) => {
   await t.test('[ALR12] invalid alerts are refused', () => refusesInvalid(site));
   await t.test('[ALR11] the printed key verifies a message', () => addsAndSigns(site));
   await t.test('[ALR6] [ALR9] failures are visible, without the URL', () => showsFailures(site));
-  await t.test('[ALR4] one alert and one recovery across a leader change', () =>
+  await t.test('[ALR4] an alert and its recovery are sent once across a leader change', () =>
     survivesElection(site),
   );
   await t.test('[ALR94] a monitor gets only heartbeats', () => pingsMonitor(site));

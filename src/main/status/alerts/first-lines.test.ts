@@ -46,7 +46,7 @@ async function powerCut(shop: Shop): Promise<{ copied: string; died: string; die
   return { copied, died: clock(diedMs), diedMs };
 }
 
-test('[ALR99] [PRB113] a dead server with an automatic failover: when it recovers, what that loses, and how to lose nothing', async () => {
+test('[ALR99] [PRB113] the alert for a dead server with automatic failover says when it recovers, what that loses, and how to lose nothing', async () => {
   const shop = await Shop.start();
   await shop.volume({ lease: LEASE });
   const { copied, died, diedMs } = await powerCut(shop);

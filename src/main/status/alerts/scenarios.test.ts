@@ -134,7 +134,7 @@ test("[ALR13] [ALR14] the death of the database's node, which led, is one messag
   );
 });
 
-test('[ALR2] [ALR14] if the node returns and the API stays broken, one more message says so', async () => {
+test('[ALR2] [ALR14] if a dead node returns and the API stays broken, one more message says that the site is still down', async () => {
   const shop = await Shop.start();
   shop.setState('n1', DOWN);
   shop.isApiBroken = true;

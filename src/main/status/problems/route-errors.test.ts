@@ -251,7 +251,7 @@ test('[PRB50] [PRB51] lasting errors are listed, stay without requests, and end 
   }
 });
 
-test('[PRB51] a crawler on a broken URL does not keep the problem', async () => {
+test('[PRB51] a crawler on a broken URL does not keep route-errors listed after the site has recovered', async () => {
   const { site, run } = await setUp();
   site.checkStatus = 500;
   assert.match(await run(3, crowd(500)), /x$/);
@@ -259,7 +259,7 @@ test('[PRB51] a crawler on a broken URL does not keep the problem', async () => 
   assert.match(await run(8, () => [[1, '/broken', 500]]), /^x{0,9}-+$/);
 });
 
-test('[PRB90] the problem makes routes fail, and does not begin during an outage', async () => {
+test('[PRB90] route-errors marks the routes as failing, and does not begin during an outage', async () => {
   const { site, source, run } = await setUp();
   Object.assign(site, { checkStatus: 500, isUnreachable: true });
   assert.match(await run(2, crowd(502)), /^-+$/);
@@ -342,7 +342,7 @@ test('[PRB50] [PRB51] a broken home page is no problem while other paths succeed
   }
 });
 
-test('[PRB52] the problem stays without a task or a check, also under a new leader', async () => {
+test('[PRB52] route-errors stays listed without a task or a check, also under a new leader', async () => {
   const { store, site, newSource, run } = await setUp();
   const setState = (state: TaskState) => store.update((tx) => tx.tasks.patch('t', { state }));
   site.checkStatus = 500;
@@ -473,7 +473,7 @@ test('[PRB90] a site that has never worked is a problem for many visitors, altho
   assert.match(await run(2, crowd(500)), /^-{1,3}x+$/);
 });
 
-test('[PRB51] the problem outlasts silence and a restart, until a success, an update or the next day', async () => {
+test('[PRB51] route-errors outlasts silence and a restart, until a success, an update or the next day', async () => {
   const ends: ((lab: Awaited<ReturnType<typeof setUp>>) => unknown)[] = [
     ({ send }) => send([[2, '/api/orders', 200]], 1000),
     ({ completeUpdate }) => completeUpdate(),
@@ -604,7 +604,7 @@ test('[EDG91] [EDG93] neither scanners nor scattered errors are an outage of a b
 const partly: Traffic = (step) =>
   times(12, (at) => [step * 12 + at, page(step * 12 + at), at % 3 ? 200 : 500]);
 
-test('[PRB91] a third of the requests fail, and none has worked before', async () => {
+test('[PRB91] route-errors is listed if a third of the requests fail, even if those have never worked', async () => {
   const { run } = await setUp();
   assert.match(await run(6, partly), /^-{5,7}x+$/);
   assert.match(await run(2, crowd(200)), /^x{0,3}-+$/);
@@ -616,7 +616,7 @@ test('[PRB91] redirects that begin to fail are a problem from one address', asyn
   assert.match(await run(3, api(500)), /^-{5,7}x+$/);
 });
 
-test('[PRB50] [PRB53] every second POST fails for visitors, or only for a scanner', async () => {
+test('[PRB50] [PRB53] a failure of every second POST is a problem for visitors, but not if only a scanner gets it', async () => {
   const cases: [(at: number) => number, RegExp][] = [
     [() => 1, /^-{3,4}x+$/],
     [(at) => 11 + 2 * at, /^-{3,4}x+$/],

@@ -194,7 +194,7 @@ test('stored variables', async (t) => {
     await project.run('env:rm', ['--stack', 'shop', '--yes', 'ADDED']);
   });
 
-  await t.test('are not stored under a name that no stack can have', async () => {
+  await t.test('no variable is stored under an invalid stack name', async () => {
     const variables = [{ name: 'KEY', value: 'v' }];
     for (const stack of ['two words', '../shop', '-shop', 'shop\n']) {
       await assert.rejects(admin.variables.SetVariables({ stack, variables }), {

@@ -53,7 +53,7 @@ test('[FWL5] a rule for an interface lets everyone in only if that has a default
 const chain = (name: string, ...rules: string[]): string =>
   `\tchain ${name} {\n\t\t${rules.join('\n\t\t')}\n\t}\n`;
 
-test('[FWL1] [FWL4] neither does a rule of nftables', () => {
+test('[FWL1] [FWL4] a rule of nftables that may let a client in raises no alarm', () => {
   for (const [rule, count] of [
     ['tcp dport != 22 accept', 0],
     ['tcp dport > 1024 accept', 0],

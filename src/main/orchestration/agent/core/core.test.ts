@@ -63,7 +63,7 @@ test('[AGT2] weights move half way to each observation and stay within bounds', 
   assert.deepEqual(remotes.peers(), [peer(1), peer(2)]);
 });
 
-test('[AGT11] what was tried is not tried again before all others', () => {
+test('[AGT11] a manager that was tried is not chosen again before all others have been tried', () => {
   const addresses = ['a', 'b', 'c'];
   const remotes = new Remotes(addresses.map((addr) => ({ nodeId: `n-${addr}`, addr })));
   const tried = new Set<string>();

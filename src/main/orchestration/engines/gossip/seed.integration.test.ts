@@ -70,7 +70,7 @@ test('engines that dial the manager reach another engine, and nobody else does',
   own.close();
 });
 
-test('whoever calls is passed on to each of the others in turn by luck, and never to itself', () => {
+test('a calling engine is forwarded to the other ready engines in random order, and never to itself', () => {
   const engines = ['a', 'b', 'c', 'd'].map((addr) => ({ addr, isReady: addr !== 'd' }));
   const seen = new Set<string>();
   for (let random = 0; random < 8; random += 1) {

@@ -173,7 +173,7 @@ test('a new cluster gets its networks as a stock engine wants them', async () =>
   assert.deepEqual(host?.ipam, { driver: { name: '', options: {} }, configs: [] });
 });
 
-test('a service on an overlay with published ports, and its tasks', async () => {
+test('a service on an overlay network gets its published ports and virtual IPs, and its tasks get addresses', async () => {
   await using scene = await open((tx) => tx.networks.create(network('front')));
   const { store } = scene;
   const endpoint = { ports: [{ targetPort: 80 }, { targetPort: 53, publishedPort: 53 }] };

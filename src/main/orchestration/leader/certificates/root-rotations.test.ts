@@ -120,7 +120,7 @@ test('[ROOT1] a rotation brings every node to the new root, and then the old one
   }
 });
 
-test('[ROOT3] a worker that is away does not hold it up, and is asked when it is back; a manager does', async () => {
+test('[ROOT3] a root rotation waits for a manager that is down, but not for a worker, which renews when it returns', async () => {
   const world = await World.of({ m1: READY, m2: DOWN, w1: DOWN });
   await world.rotate();
   await world.live(10_000);
@@ -143,7 +143,7 @@ test('[ROOT3] a worker that is away does not hold it up, and is asked when it is
   assert.ok(world.old.verify(chain, Date.now()));
 });
 
-test('[ROOT2] thirty nodes renew at a time, and one that does not holds up no other', async () => {
+test('[ROOT2] a root rotation renews thirty nodes at a time, and a node that does not renew holds up no other', async () => {
   const names = Array.from({ length: 70 }, (_, i) => `w${i}`);
   const world = await World.of(Object.fromEntries(names.map((name) => [name, READY])));
   const count = (): number =>

@@ -77,7 +77,7 @@ test('[LIFE1] a shorter life counts for certificates that are there: ten nodes a
   }
 });
 
-test('[LIFE1] the next leader finds who is left; what others sign lives as long as they say', async () => {
+test('[LIFE1] a new leader renews the certificates that outlast a shortened lifetime, unless an external CA signs them', async () => {
   const lab = await clusterOf(2);
   await set(lab, expiringIn(1, [{ url: 'https://ca' }]));
   lab.lead((leading) => [new ShorterLives(leading)]);

@@ -127,7 +127,7 @@ test('[LIVE3] the only worker of a manager that runs tasks is lost at the usual 
   fleet.expect(LOST, 'a');
 });
 
-test('[LIVE11] the leader’s own node and nodes that were lost before do not count', async () => {
+test('[LIVE11] the leader’s own node and nodes that were already lost do not count toward an outage', async () => {
   await using fleet = await Fleet.open(MANAGER, 'a', 'b', 'c', 'old');
   fleet.silence('old');
   await fleet.pass(15);
@@ -247,7 +247,7 @@ test('[LIVE10] a demoted Docker Engine has a minute to find another manager', as
   fleet.expect(LOST, 'demoted');
 });
 
-test('[HBT1] the only node has three periods too, although it is checked less often', async () => {
+test('[HBT1] the only node of a cluster is DOWN after three periods, although it is checked less often', async () => {
   await using bench = await Bench.open([MANAGER]);
   await bench.register(MANAGER);
   for (let second = 0; second < 14; second += 1) await bench.pass(1000);

@@ -189,7 +189,7 @@ test('[REB3] services that cannot move are listed with the reason', async () => 
   assert.equal(fleet.plan(true).left[0]?.code, 'updating');
 });
 
-test('[REB4] one move at a time for a service and for a receiving node', async () => {
+test('[REB4] a service, and a receiving node, each have only one move at a time', async () => {
   const fleet = await Lopsided.with({ web: replicated(4), api: replicated(4) });
   await fleet.join('n2');
   await fleet.join('n3');

@@ -106,7 +106,7 @@ describe('the roles of nodes', () => {
     assert.equal(world.roles(), 'a1 b0 c1 d1');
   });
 
-  test('[ROLE3] [ROLE5] wait for the quorum; it is said once for whom, and nodes that are gone are evicted', async () => {
+  test('[ROLE3] [ROLE5] the eviction of a removed node waits until the quorum is safe, with one warning that names the unreachable managers', async () => {
     const world = new World();
     await world.lead();
     world.isQuorumSafe = false;

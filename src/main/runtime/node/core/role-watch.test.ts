@@ -5,7 +5,7 @@ import { RoleWatch } from './role-watch.ts';
 
 const { MANAGER, WORKER } = NodeRole;
 
-test('[NODE9] another role is asked for when it is wanted, and again when it is given', () => {
+test('[NODE9] a node requests a new role when it becomes the desired one, and again when the leader grants it', () => {
   const watch = new RoleWatch();
   assert.equal(watch.receive({ desired: WORKER, observed: WORKER }, WORKER), undefined);
   assert.equal(watch.receive({ desired: MANAGER, observed: WORKER }, WORKER), MANAGER);
@@ -15,11 +15,11 @@ test('[NODE9] another role is asked for when it is wanted, and again when it is 
   assert.equal(watch.receive({ desired: WORKER, observed: MANAGER }, MANAGER), WORKER);
 });
 
-test('[NODE9] a node that was away asks at the first message', () => {
+test('[NODE9] a node whose role changed while it was away requests the new role at the first message', () => {
   assert.equal(new RoleWatch().receive({ desired: WORKER, observed: WORKER }, MANAGER), WORKER);
 });
 
-test('[NODE9] a wish that is taken back is asked for no longer', () => {
+test('[NODE9] a node stops requesting a role when the change is taken back', () => {
   const watch = new RoleWatch();
   assert.equal(watch.receive({ desired: MANAGER, observed: WORKER }, WORKER), MANAGER);
   assert.equal(watch.receive({ desired: WORKER, observed: WORKER }, WORKER), WORKER);

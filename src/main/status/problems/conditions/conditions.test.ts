@@ -397,7 +397,7 @@ for (const [title, route, first, second, expected, entryNodes = ''] of [
     'node.id==n1',
   ],
 ] as const) {
-  test(`[PRB92] [PRB94] [PRB96] firewalls with ${title}`, async () => {
+  test(`[PRB92] [PRB94] [PRB96] port-blocked names the right hosts and ports for firewalls with ${title}`, async () => {
     const fleet = new Judged(2);
     for (const number of [1, 2]) {
       const id = `n${number}`;

@@ -79,7 +79,7 @@ async function clusterWith(volumes: Readonly<Record<string, Volume>>) {
   };
 }
 
-test('[BAK85] both problems show every candidate, and their commands change nothing', async () => {
+test('[BAK85] unknown-copy and unknown-backup show every candidate, and their commands change nothing', async () => {
   // The node's clock was set back between the copies.
   const volume = { copies: [copy('old', 6, 50), copy('new', 8, 1)], backups: [3, 5] };
   const { problems } = await clusterWith({ shop_db: volume, shop_files: volume });
@@ -120,7 +120,7 @@ test('[BAK85] a backup is shown with the copy of a volume that the cluster does 
   assert.doesNotMatch(text(), /volume confirm/);
 });
 
-test('[BAK86] keeping the data, or restoring a backup, ends both problems of that stack only', async () => {
+test('[BAK86] keeping the data, or restoring a backup, ends unknown-copy and unknown-backup for that stack only', async () => {
   const volume = { copies: [copy('a', 8, 8)], backups: [5] };
   const cluster = await clusterWith({ blog_db: { backups: [4] }, shop_db: volume });
   assert.match(cluster.text(), /restore blog --id p4.* Next to decide: shop\./);

@@ -162,7 +162,7 @@ test("[ANON17] a problem has an anonymous volume's service and path, and its com
   ]);
 });
 
-test('[PRB14] a backup that has failed or is overdue', async () => {
+test('[PRB14] a backup that has failed or is overdue is a problem until one succeeds', async () => {
   const lab = await new Lab().begin();
   const target = StoredBackupTarget.create({ target: { name: 's3' } });
   await lab.write((tx) => putTarget(tx, { ...target, secretId: 's' }));
@@ -237,7 +237,7 @@ test('[PRB20] a failure that is not retried is true at this moment', async () =>
   }
 });
 
-test('[PRB14] a standby copy that has failed or is overdue', async () => {
+test('[PRB14] a standby copy that has failed or is overdue is a problem', async () => {
   const lab = await new Lab().begin();
   assert.deepEqual(await lab.after(1000), []);
   await lab.settings({ copies: { count: 1, every: { seconds: 600 } } });
@@ -262,7 +262,7 @@ test('[VND15] the metrics have the mirror, the pause and the bytes written a day
   assert.match(text, /capture_pause_seconds.*"copy".*"value":4.*capture_daily_bytes.*"value":9/);
 });
 
-test('[PRB15] a move that is stuck or has failed', async () => {
+test('[PRB15] a stuck move is a problem, and so is a failed one for an hour or while its drain lasts', async () => {
   const lab = await new Lab().begin();
   const moving = (step: VolumeOperationStep) =>
     lab.record({ operation: { step, stepAt: lab.now, from: HOME, target: { hostname: 'b' } } });

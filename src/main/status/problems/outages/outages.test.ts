@@ -168,7 +168,7 @@ const CASES: Record<string, [(shop: Shop) => unknown, ...string[]]> = {
 };
 
 for (const [title, [begin, ...expected]] of Object.entries(CASES)) {
-  test(`[PRB110] [PRB111] [PRB112] ${title} is listed after 20 seconds, also by a new manager`, async () => {
+  test(`[PRB110] [PRB111] [PRB112] an outage caused by ${title} is listed after 20 seconds, also by a new manager`, async () => {
     const shop = await Shop.start();
     const startMs = shop.env.nowMs();
     await begin(shop);

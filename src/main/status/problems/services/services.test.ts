@@ -230,7 +230,7 @@ test('[PRB18] one crash, or three within ten seconds, do not reach the delay of 
   }
 });
 
-test('[PRB18] a fast loop, and a replacement that does not serve, reach that delay within a minute', async () => {
+test('[PRB18] a fast crash loop, and a replacement that does not serve, reach the delay of an alert within a minute', async () => {
   const loop = new Watched();
   await loop.deploy('crash 100', replicas(1), 45_000);
   const slow = new Watched();

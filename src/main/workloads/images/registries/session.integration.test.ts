@@ -38,7 +38,7 @@ test('[REG4] a tag is resolved with a token, a refresh token or a password', asy
   }
 });
 
-test('the platforms of an image and of an index', async () => {
+test('resolving a tag returns the platforms of a single image or of an index', async () => {
   await using registry = await TestRegistry.start();
   await registry.push('shop/web', 'single', 'one');
   const manifests = ['linux/arm64', 'linux/arm', 'unknown/unknown'].map((each) => ({

@@ -156,7 +156,7 @@ test('[LOGB7] a node that was cut off goes on where it was', async () => {
   assert.deepEqual(texts, ['a', 'b', 'c', 'd', 'e']);
 });
 
-test('[LOGB2] who is not there, goes away or is DOWN is named at the end', async () => {
+test('[LOGB2] a log stream ends with a warning that names unscheduled tasks and nodes that are absent, disconnect or are DOWN', async () => {
   using bench = new Bench();
   await bench.store.update((tx) => tx.nodes.create(Node.create({ id: 'n3' })));
   for (const n of [1, 2, 3]) await bench.task(`t${n}`, `n${n}`);
@@ -218,7 +218,7 @@ test('[LOGB6] a node speaks for itself only, for one subscription a call', async
 
 const invalid = (text: string) => status(Code.INVALID_ARGUMENT, text);
 
-test('a call without a selector, and a broker that does not run', async () => {
+test('a subscription without a selector is refused, and a stopped broker aborts all calls', async () => {
   using bench = new Bench();
   const none = bench.subscribe(undefined);
   await assert.rejects(none.ended, invalid('log selector must be provided'));

@@ -60,7 +60,7 @@ test('a target with the backups of another cluster', needsRestic, async (t) => {
   const found = { ids: [`data r ${id}`], errors: [], warnings: [], runningPointIds: [] };
 
   await t.test(
-    '[BAK18] they are found without a record, also after the target was created again',
+    '[BAK18] its backups are found without a record, also after the target was created again',
     async () => {
       await rm(at('vault/cluster'), { recursive: true });
       await term.store.update((tx) => removeTarget(tx, { name: 'vault', force: true }));
@@ -199,7 +199,7 @@ test('a target with the backups of another cluster', needsRestic, async (t) => {
 });
 
 test(
-  '[BAK70] [BAK71] a rebuilt cluster, its original and an unrelated cluster in one directory',
+  '[BAK70] [BAK71] a rebuilt cluster tells its backups from those of its original and of an unrelated cluster',
   needsRestic,
   async (t) => {
     await using root = await mkdtempDisposable(join(tmpdir(), 'skein-catalog-'));

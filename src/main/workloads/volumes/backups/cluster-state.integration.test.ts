@@ -58,7 +58,7 @@ test("a leader's saves of its state", needsRestic, async (t) => {
     return runs.splice(0).join(' ');
   }
 
-  await t.test('[BAK88] most take one run', async () => {
+  await t.test('[BAK88] most saves take one run of restic', async () => {
     assert.equal(await save(), 'list backup forget');
     assert.equal(await save(), 'backup forget check prune');
     assert.equal(await save(), 'backup');
@@ -85,7 +85,7 @@ test("a leader's saves of its state", needsRestic, async (t) => {
     assert.equal(await save('always', { retention }), 'backup backup');
   });
 
-  await t.test('[BAK88] every tenth removes old ones, and a failure is repeated', async () => {
+  await t.test('[BAK88] every tenth save removes old states, and retries a failure', async () => {
     isRefused = true;
     const saves = [];
     for (let count = 0; count < 5; count += 1) saves.push(await save());

@@ -77,7 +77,7 @@ test('[BAK38] the last complete point of the previous release stays', () => {
   );
 });
 
-test('[BAK38] so does a later point of an earlier release that was unfinished', () => {
+test("[BAK38] the last point of an unfinished earlier release stays if it is newer than the previous release's last complete point", () => {
   assert.deepEqual(kept({ last: 1 }, 'a @1', 'a @2!', 'a @2!', 'a @3!', 'a @3'), [0, 2, 4]);
   assert.deepEqual(kept({ last: 1 }, 'a @1', 'a @2!', 'a @2', 'a @3'), [2, 3]);
   assert.deepEqual(kept({ last: 1 }, 'a @1', 'a @2!', 'a @2!'), [0, 2]);

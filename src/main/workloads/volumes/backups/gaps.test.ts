@@ -147,7 +147,7 @@ const UNTRACKED: readonly (readonly [string, Mode, Init<Mount>, RegExp])[] = [
 ];
 
 for (const [title, mode, mount, cause] of UNTRACKED) {
-  test(`[BAK15] backups and copies with ${title}`, async () => {
+  test(`[BAK15] a volume that gets no backups or copies because of ${title} causes a warning and a problem`, async () => {
     const lab = await Lab.with(BOTH, mount.source);
     await lab.service('web', mode, mount);
     assert.match(lab.notes, /^it gets no backups: .*\nit gets no standby copies: /);
@@ -158,7 +158,7 @@ for (const [title, mode, mount, cause] of UNTRACKED) {
   });
 }
 
-test('[BAK15] a volume that is per-node, that nothing mounts, or that no task has used', async () => {
+test('[BAK15] backups of a volume that is per-node, unmounted or never written are reported as missing', async () => {
   const perNode = await Lab.with(BOTH, 'data', VolumeMode.PER_NODE);
   await perNode.service('web');
   assert.match(perNode.problems, /its mode is per-node/);
@@ -211,7 +211,7 @@ test("[BAK15] a volume's older settings hide those of its template", async () =>
   assert.equal(lab.problems, '');
 });
 
-test('[BAK15] a target that does not exist, and a node that cannot do the work', async () => {
+test('[BAK15] backups are reported as missing if their target does not exist, or their node cannot make them', async () => {
   const typo = await Lab.with({ backup: { to: 'nosuch' } });
   assert.match(typo.notes, /backup target nosuch does not exist/);
   await typo.track();

@@ -340,7 +340,7 @@ test('[BAK77] the record of starts is bounded, and still tells the two histories
 const takeCommand = (stack: string, { pauseId }: VolumeBackup): string =>
   `skein backup restore ${stack} --id ${pauseId.slice(0, 8)}`;
 
-test('[BAK79] [BAK80] the problem has both commands, also for a stack that is newer than the snapshot, and taking the point ends it', async () => {
+test('[BAK79] [BAK80] the unknown-backup problem has the restore and resume commands, also for a stack that is newer than the snapshot, and restoring the point ends it', async () => {
   await using target = await mkdtempDisposable(join(tmpdir(), 'skein-unknown-'));
   const world = await new World(target.path).open({ ...SHOP, copy: '' });
   const image = world.image();

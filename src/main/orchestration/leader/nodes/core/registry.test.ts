@@ -31,7 +31,7 @@ test('[HBT2] a node unknown after a change of leader has six periods', () => {
   assert.deepEqual(judged(registry, 'missing', 30_000), ['a']);
 });
 
-test('[HBT2] who leaves a session without a heartbeat is awaited as before, and has three periods otherwise', () => {
+test('[HBT2] an awaited node that closes its session before the first heartbeat keeps its six periods, and other nodes have three', () => {
   const registry = new Registry();
   for (const node of ['a', 'b', 'c', 'd']) {
     registry.expect(node, 0);
@@ -51,7 +51,7 @@ test('[HBT2] who leaves a session without a heartbeat is awaited as before, and 
   assert.deepEqual(judged(registry, 'lost', 30_000), ['a']);
 });
 
-test('[HBT2] who leaves a session late keeps the three periods from its registration', () => {
+test('[HBT2] an awaited node that registers late and closes its session keeps the three periods from its registration', () => {
   const registry = new Registry();
   registry.expect('a', 0);
   registry.register('a', 'a1', 20_000);

@@ -28,7 +28,7 @@ test('[HBT8] of the time that the thread was blocked only half a second counts',
   assert.equal(untilGivenUp(silent(), 2000, false), 60_000);
 });
 
-test('[HBT8] while callers wait, or the thread hardly gets on, a tenth counts', () => {
+test("[HBT8] while callers wait or the thread is mostly blocked, only a tenth of the time counts toward a node's deadline", () => {
   assert.equal(untilGivenUp(silent(), 250, true), 150_000);
   assert.equal(untilGivenUp(silent(), 10_000, false), 150_000);
 });

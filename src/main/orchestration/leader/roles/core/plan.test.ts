@@ -38,7 +38,7 @@ function planOf(
   ].join(', ');
 }
 
-test('nothing is to be done where all are what they should be', () => {
+test('the plan is empty if every node has its desired role', () => {
   assert.equal(planOf({ a: 'm>m', b: 'm>m', c: 'w>w' }, ['a', 'b']), '');
 });
 
