@@ -34,7 +34,7 @@ test('an upload finds the Compose file, and never replaces the choice of the use
   assert.deepEqual(composeOf([MAIN], [file('stack.yml'), file('compose.yaml')]), ['compose.yaml']);
 });
 
-test('variables are literal', () => {
+test("the values of a deploy's variables are taken literally", () => {
   const { stack, variables } = inputOf({ ...DRAFT, variables: '# note\nA="$b"=c\r\n\nEMPTY=' });
   assert.deepEqual({ stack, variables }, { stack: 'shop', variables: { A: '"$b"=c', EMPTY: '' } });
 });

@@ -112,7 +112,7 @@ test('after a demotion the caller reads again, and so learns of it', async () =>
   assert.equal(await timed(changes.next()), POLL_MS);
 });
 
-test('a refusal is thrown, and so is the reason of the signal', async () => {
+test("a watch throws the manager's refusal, and the reason of an aborted signal", async () => {
   const { state, cluster } = setUp();
   const cancel = new AbortController();
   using changes = await Changes.open(cluster, { kinds: ['node'] }, cancel.signal);

@@ -7,7 +7,7 @@ import { until } from '../../../test/support/until.ts';
 import { errorWithCode } from '../kit/why.ts';
 import { VolumeDisks } from './volume-disk.ts';
 
-test('[LEASE19] the write leaves no trace in the volume', async () => {
+test('[LEASE19] the write that tests a disk leaves no trace in the volume', async () => {
   using directory = mkdtempDisposableSync(join(tmpdir(), 'skein-disk-'));
   const look = () => [readdirSync(directory.path), statSync(directory.path).mtimeMs];
   const before = look();

@@ -28,14 +28,14 @@ test('entries come in the order of their time, those of one time as entered; can
   );
 });
 
-test('the owner is told when an entry comes to stand first', () => {
+test('an agenda notifies its owner when a new entry is due first', () => {
   const reported: number[] = [];
   const agenda = new Agenda((dueMs) => reported.push(dueMs));
   for (const dueMs of [10, 20, 5, 5]) agenda.at(dueMs, () => undefined);
   assert.deepEqual(reported, [10, 5]);
 });
 
-test('what is left when most were cancelled comes in its order', () => {
+test('the remaining entries run in order after most were canceled', () => {
   const agenda = new Agenda();
   const ran: number[] = [];
   const times = Array.from({ length: 500 }, (_, i) => (i * 37) % 101);

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { byAlphabet } from './alphabet.ts';
 
-test('plain names and others stand in one order, that of a dictionary', () => {
+test('byAlphabet orders plain and other names as localeCompare does', () => {
   const letters = ['', '_', '-', '.', '0', '9', 'a', 'z', 'B', 'ä'];
   const names = letters.flatMap((first) => letters.map((second) => first + second));
   for (const a of names) {

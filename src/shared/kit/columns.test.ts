@@ -50,13 +50,13 @@ test('a list appends another, however much room either has', () => {
   assert.deepEqual([...list.copy()], [-1, ...values, ...values]);
 });
 
-test('the largest number of a column says up to where others reach', () => {
+test('largest returns the largest number of a column, and at least -1', () => {
   assert.equal(largest(Int32Array.of(3, 9, -2)), 9);
   assert.equal(largest(Int32Array.of(-7)), -1);
   assert.equal(largest(new Int32Array(0)), -1);
 });
 
-test('what a list is extended by is written by its owner', () => {
+test('extend adds room to a list, which the caller then fills', () => {
   const list = new Int32List();
   list.push(1);
   assert.equal(list.extend(100), 1);

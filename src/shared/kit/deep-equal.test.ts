@@ -4,7 +4,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { fc } from '../../../test/support/fast-check.ts';
 import { bytesEqual, deepEqual } from './deep-equal.ts';
 
-test('content counts, not identity', () => {
+test('deepEqual compares content, not identity', () => {
   for (const [a, b, equal] of [
     [{ a: [1, { b: 'x' }] }, { a: [1, { b: 'x' }] }, true],
     [{ a: 1, b: undefined }, { a: 1 }, true],
@@ -25,7 +25,7 @@ test('content counts, not identity', () => {
   assert.equal(bytesEqual(Uint8Array.of(1), Uint8Array.of(1, 0)), false);
 });
 
-test('agrees with the runtime where nothing is undefined', async () => {
+test("deepEqual agrees with Node's isDeepStrictEqual on JSON values", async () => {
   const value = fc.jsonValue({ depthSize: 'small' });
   await fc.assert(
     fc.property(value, value, (a, b) => {

@@ -11,7 +11,7 @@ test('a large buffer is freed at once, and freeing it again does nothing', () =>
   assert.equal(bytes.buffer.detached, true);
 });
 
-test('small buffers, parts of a buffer and shared memory stay', () => {
+test('small buffers, parts of a buffer and shared memory are not freed', () => {
   const kept = [
     Buffer.from('pooled'),
     Buffer.alloc(LARGE).subarray(1),

@@ -17,7 +17,7 @@ test('the same seed gives the same run, another seed another one', async () => {
   );
 });
 
-test('below stays in range and reaches every value', () => {
+test('Random.below stays in range and reaches every value', () => {
   const random = new Random(7n);
   const seen = new Set(Array.from({ length: 2000 }, () => random.below(10)));
   assert.deepEqual(
@@ -27,7 +27,7 @@ test('below stays in range and reaches every value', () => {
   assert.throws(() => random.below(0));
 });
 
-test('values spread evenly', () => {
+test('random values are spread evenly', () => {
   const random = new Random(42n);
   const counts = Array.from({ length: 16 }, () => 0);
   for (let i = 0; i < 160_000; i += 1) counts[random.below(16)]! += 1;

@@ -11,7 +11,7 @@ const thrown = (run: () => unknown): unknown => {
   }
 };
 
-test('an error of the system is told in its words, any other in its own', () => {
+test("whyOf gives a system error's description, and any other error's message", () => {
   assert.equal(whyOf(thrown(() => readFileSync('/nowhere'))), 'no such file or directory');
   assert.equal(whyOf(thrown(() => readFileSync('/'))), 'illegal operation on a directory');
   assert.equal(whyOf(new Error('the file is odd')), 'the file is odd');

@@ -4,7 +4,7 @@ import { withoutVariables } from './without-variables.ts';
 
 const failing = (): never => assert.fail('oh');
 
-test('variables are hidden for a while, also from what fails', () => {
+test('withoutVariables hides variables during a call, and restores them even if it throws', () => {
   const environment = { DOCKER_HOST: 'a', DOCKER_CERT_PATH: '', HOME: '/' };
   const before = { ...environment };
   const seen = withoutVariables(environment, 'DOCKER_', () => ({ ...environment }));

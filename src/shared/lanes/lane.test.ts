@@ -75,7 +75,7 @@ test('a ring far too small delays everything and loses nothing', () => {
   assert.equal(pair.main.stats().sent.ringBytes, 0);
 });
 
-test('full tells the producer to hold back, ready when to go on', async () => {
+test('a lane is full while the producer must hold back, and ready resolves when it may continue', async () => {
   const pair = openPair({ toThreadBytes: 1024 }, { waitingBytesMax: 4096 });
   listen(pair.main, () => assert.fail('nothing is sent to main'));
   const got: number[] = [];

@@ -88,7 +88,7 @@ test('CIDR text keeps the address and names its block', () => {
   }
 });
 
-test('containment and overlap, by table', () => {
+test('containment and overlap of subnets are detected', () => {
   for (const [a, b, overlap, inside] of [
     ['10.0.0.0/8', '10.1.0.0/16', true, true],
     ['10.1.0.0/16', '10.0.0.0/8', true, false],
@@ -102,7 +102,7 @@ test('containment and overlap, by table', () => {
   }
 });
 
-test('property: what is written is read back', async () => {
+test('property: a formatted address is parsed back to the same address', async () => {
   await fc.assert(
     fc.property(address, (value) => {
       assert.deepEqual(parseAddress(formatAddress(value)), value);

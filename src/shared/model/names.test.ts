@@ -13,7 +13,7 @@ test('a task is named after its slot, its node, or by itself', () => {
   assert.equal(taskName(Task.create({ ...base, annotations: { name: 'own' } })), 'own');
 });
 
-test('runtimes have names', () => {
+test('runtimeName gives the name of each kind of runtime', () => {
   assert.equal(runtimeName(TaskSpec.create()), '');
   assert.equal(name({ case: 'attachment', value: { containerId: '' } }), 'attachment');
   assert.equal(name({ case: 'generic', value: { kind: 'PLUGIN', payload: undefined } }), 'plugin');

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { fc } from '../../../test/support/fast-check.ts';
 import { durationMs, durationOf, millisOf, timestampOf } from './time.ts';
 
-test('times and spans come back', async () => {
+test('milliseconds survive the round trip through a timestamp and a duration', async () => {
   await fc.assert(
     fc.property(fc.integer({ min: -1e12, max: 1e13 }), (ms) => {
       assert.equal(millisOf(timestampOf(ms)), ms);
@@ -13,7 +13,7 @@ test('times and spans come back', async () => {
   );
 });
 
-test('a missing value is its default', () => {
+test('a missing timestamp is 0, and a missing duration is its default', () => {
   assert.equal(millisOf(undefined), 0);
   assert.equal(durationMs(undefined, 5000), 5000);
   assert.deepEqual(durationOf(-1500), { seconds: -1, nanos: -500_000_000 });

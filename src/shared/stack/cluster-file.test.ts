@@ -127,7 +127,7 @@ const workersOf = (text: string): readonly string[] =>
 const nameOf = (text: string, path: string): string =>
   clusterName({ path, bytes: Buffer.from(text) }, around, 'cluster');
 
-test('workers: a number, a count with settings, or a list; one by default', () => {
+test('workers is a number, a count with settings or a list, and is one worker by default', () => {
   assert.deepEqual(workersOf(''), ['worker-1 undefined']);
   assert.deepEqual(workersOf('workers: 2'), ['worker-1 undefined', 'worker-2 undefined']);
   assert.deepEqual(workersOf('workers: { count: 1, executor: process }'), ['worker-1 process']);
@@ -180,7 +180,7 @@ services:
     sysctls: { a.b: ${value} }
 `;
 
-test('a text is what is written, wherever one is wanted', () => {
+test('an unquoted value keeps its spelling wherever a cluster file expects text', () => {
   for (const value of WRITTEN) {
     const { workers, networks, secrets, configs, services } = read(fileWith(value));
     const [spec] = services;
@@ -223,7 +223,7 @@ test('names are free: what JavaScript keeps for itself is a name too', () => {
   assert.deepEqual(services[0] && containerOf(services[0]).env, ['__proto__=b']);
 });
 
-test('a number is one in any of the ways that YAML writes it, with quotes or without', () => {
+test("a number is accepted in each of YAML's notations, with or without quotes", () => {
   for (const three of ['3', '"3"', '3.0', '03', '+3', '0x3', '0o3', '3e0']) {
     const { services, workers } = read(
       `workers: ${three}\nservices: { a: { image: x, replicas: ${three} } }`,
@@ -255,7 +255,7 @@ services:
   }
 });
 
-test('what people write with or without quotes, and empty groups', () => {
+test('a cluster file accepts values with or without quotes, and empty sections', () => {
   const { services, workers } = read(`
 workers: "2"
 networks:
@@ -294,7 +294,7 @@ services:
   );
 });
 
-test('folders: from the file or the home folder; the name of a volume is none', () => {
+test("paths resolve from the file's directory or the home directory, and a volume's name is no path", () => {
   const { services, secrets } = read(`
 secrets: { key: { file: ./key.txt } }
 services:

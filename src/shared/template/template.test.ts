@@ -91,7 +91,7 @@ test('templates give what Go gives', () => {
   for (const [text, want] of GO) assert.equal(new Template(text).expand(DATA), want, text);
 });
 
-test('what is wrong is told, and anywhere in the text', () => {
+test('a template error is reported wherever it is, even in a branch that does not run', () => {
   for (const [text, why] of [
     ['{{if false}}{{nothing 1}}{{end}}', /function "nothing" not defined/],
     ['{{if false}}{{$x}}{{end}}', /undefined variable "\$x"/],

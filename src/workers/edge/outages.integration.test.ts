@@ -37,7 +37,7 @@ test('[EDG99] timeouts end without another visitor if the probe has failed too, 
   assert.deepEqual([reports, outages.has(partial)], [[1, 2, 1], true]);
 });
 
-test('[EDG98] so are three closed connections, unless the task responds to a probe', async () => {
+test('[EDG98] three closed connections in a row are an outage, unless the task responds to a probe', async () => {
   await using edge = await TestEdge.start(await testCluster());
   const task = { isBroken: false, responses: 0 };
   await edge.task(({ url, socket }, response) =>

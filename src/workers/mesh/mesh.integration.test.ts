@@ -54,7 +54,7 @@ describe('mesh', () => {
     await assert.rejects(ask(port, '', '127.0.0.3'), { code: 'ECONNREFUSED' });
   });
 
-  test('[MSH2] [MSH5] who refuses is passed over, and an answer comes after the client has ended', async () => {
+  test('[MSH2] [MSH5] a task that refuses connections is skipped, and an answer arrives after the client has ended', async () => {
     await using mesh = new TestMesh(['127.0.0.1']);
     const port = await freePort();
     mesh.routes(service(port));
@@ -172,7 +172,7 @@ describe('mesh', () => {
     assert.equal(await ask(port, 'x'), 'via the engine:x');
   });
 
-  test('[MSH5] much that goes through at once arrives as it was', async () => {
+  test('[MSH5] large concurrent transfers arrive intact', async () => {
     await using mesh = new TestMesh(['127.0.0.1']);
     const port = await freePort();
     mesh.routes(service(port));
@@ -236,7 +236,7 @@ describe('mesh', () => {
     assert.equal(await refused, 'reset');
   });
 
-  test('[MSH5] what a task of another node breaks off is broken off at the client', async () => {
+  test('[MSH5] a connection that a task on another node breaks off is broken off at the client', async () => {
     await using entry = new TestMesh(['127.0.0.1']);
     await using far = new TestMesh([]);
     await entry.identify(cluster, 'entry');

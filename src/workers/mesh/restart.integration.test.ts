@@ -79,7 +79,7 @@ test('[MSH17] a node that stops closes its listeners, finishes a request, and re
   await quiet;
 });
 
-test('[MSH17] a request that another node proxies through it finishes too, and new ones go elsewhere', async (t) => {
+test('[MSH17] a request that another node proxies through a stopping node finishes, and new ones go elsewhere', async (t) => {
   await using entry = new TestMesh(['127.0.0.1']);
   await using far = new TestMesh([]);
   const [port, task] = await twoNodes(t, entry, far);

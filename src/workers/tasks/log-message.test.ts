@@ -14,7 +14,7 @@ test('[LGS6] a line goes out with its line end, even an empty one', () => {
   }
 });
 
-test('[LGS6] a part of a line goes out without one', () => {
+test('[LGS6] a part of a line goes out without a line end', () => {
   const record = {
     stream: 'stdout',
     timestamp,

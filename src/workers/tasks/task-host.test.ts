@@ -244,7 +244,7 @@ test('[ENG2] an assignment does not touch the status of a task that is known', a
   assert.equal(lane.statuses.length, count);
 });
 
-test('[TSK14] a stored status is gone on from', async () => {
+test('[TSK14] an assigned task resumes from its stored status', async () => {
   const { lane, handle } = engineWith();
   await handle(assign(taskOf('t1', { status: { state: S.STARTING } })));
   assert.deepEqual(lane.statuses, ['t1 512']);
@@ -439,7 +439,7 @@ test('[LGS2] with follow, tasks that come later are read too, until it is closed
 
 const tailOf = (tail: number) => logOptions(LogSubscriptionOptions.create({ tail })).tail;
 
-test('[LGS3] a tail is counted from the end, and off by one', () => {
+test('[LGS3] a tail of -(n+1) is the last n lines, and a positive tail is refused', () => {
   assert.deepEqual([0, -1, -4].map(tailOf), ['all', 0, 3]);
   assert.throws(() => tailOf(5), /tail relative to start of logs not supported/);
   const { stdout, stderr } = logOptions(LogSubscriptionOptions.create({ streams: [2] }));

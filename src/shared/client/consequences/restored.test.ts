@@ -80,7 +80,7 @@ function isPredicted(changes: object, stop = ['api']): boolean {
   return isRestoredAfter({ ...changes, isStopped: false, rewinds: [], wayBack });
 }
 
-test('[CHG55] before the stop, the way back predicts the same', () => {
+test('[CHG55] before the stop, the way back predicts whether the restore will count', () => {
   for (const changes of COVERED) assert.equal(isPredicted(changes), true);
   for (const [name, changes] of Object.entries(OTHER_DATA))
     assert.equal(isPredicted(changes), false, name);

@@ -26,7 +26,7 @@ const REPORTED: Readonly<Record<string, readonly string[]>> = {
 };
 
 for (const stack of USUAL_STACKS) {
-  test(`${stack.name}: what has no effect is told, and it comes and goes without a rest`, async () => {
+  test(`${stack.name}: ignored keys are reported, and the stack is deployed and removed without leftovers`, async () => {
     const { notes } = desiredOf(stack);
     const reported = problemLines(notes).map(
       (line) =>
@@ -95,7 +95,7 @@ const SAVED: readonly (readonly [string, 'same' | 'told', (text: string) => stri
 ];
 
 for (const [how, outcome, save] of SAVED) {
-  test(`saved ${how}, a stack says the same or is told what is the matter`, () => {
+  test(`a file that is saved ${how} gives the same stack, or a message that says what is wrong`, () => {
     for (const stack of USUAL_STACKS) {
       const { notes, ...desired } = desiredOf(stack);
       try {

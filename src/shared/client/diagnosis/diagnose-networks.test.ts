@@ -78,7 +78,7 @@ const notesOf = (nodes: readonly Node[], options = {}): string => {
     .join('');
 };
 
-test('service ps says where names end', () => {
+test('service ps names the nodes that a network does not reach', () => {
   const reached = (id: string, host: string): Node => {
     const { plugins = [] } = ours(id, host).description?.engine ?? {};
     return node(id, [...plugins, { type: 'Tunnel', name: 'vxlan' }]);

@@ -96,7 +96,7 @@ test('a missing driver is named, and the network that needs it', () => {
   ]);
 });
 
-test('otherwise the code follows the scheduler’s error', () => {
+test('the code of a pending task follows the scheduler’s error if no more specific cause applies', () => {
   for (const [err, code] of [
     ['no suitable node (insufficient resources on 1 node)', 'insufficient-resources'],
     ['no suitable node (host-mode port already in use on 1 node)', 'host-port-in-use'],

@@ -50,7 +50,7 @@ test('a deploy warns if a service asks for a virtual IP and a worker serves none
   assert.equal(await warningFor(VIP, nodes.toSpliced(1, 1)), undefined);
 });
 
-test("the warning has the node's own cause, and does not advise what the node has", async () => {
+test("the warning about virtual IPs has the node's own cause, and does not advise what the node has", async () => {
   const broken = nodeOf('a', { Runtime: 'docker', Tunnel: 'vxlan', NftablesError: 'bad input' });
   const warning = (await warningFor(EndpointSpecResolutionMode.VIP, [broken])) ?? '';
   assert.match(warning, /with each update; bad input$/);

@@ -39,6 +39,6 @@ for (const [what, error] of [
   });
 }
 
-test('any other error ends it', async () => {
+test('a log follower ends on an error that is no manager outage', async () => {
   await assert.rejects(followOver(new RpcError(Code.UNKNOWN, 'broken')), /broken/);
 });

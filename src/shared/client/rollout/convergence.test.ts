@@ -143,7 +143,7 @@ describe('convergence', () => {
     assert.equal(outcomeAt(41_000, next('d')), 'failed');
   });
 
-  test('what counts as ready, and how it ends', () => {
+  test('the ready tasks of a service are counted, and decide the outcome of the wait', () => {
     const everywhere = { mode: { case: 'global', value: {} } } as const;
     for (const [why, seen, outcome, ready, wanted] of [
       ['all run', check(two), 'converged', 2, 2],
@@ -286,7 +286,7 @@ describe('convergence', () => {
     assert.equal(twice.problem, 'web.1: no image b');
   });
 
-  test('what has ended for good before the wait began is judged at once, on nodes that are to have it', () => {
+  test('a task that has ended permanently before the wait is judged at once, on nodes that should run it', () => {
     const task = { restart: { condition: NONE } };
     const global = { mode: { case: 'global', value: {} }, task } as const;
     const globalJob = { mode: { case: 'globalJob', value: {} }, task } as const;
@@ -356,7 +356,7 @@ describe('convergence', () => {
     }
   });
 
-  test('the run of a job with a schedule is waited for only by who has asked for it', () => {
+  test('the run of a scheduled job is awaited only by a caller that asks for it', () => {
     const annotations = { labels: { 'com.skein.schedule': '@daily' } };
     const spec = { ...job(1n), annotations, task: { restart: { condition: NONE } } };
     const seen = check([failed('a')], { spec });
@@ -375,7 +375,7 @@ describe('convergence', () => {
     }
   });
 
-  test('what has not failed but will never run ends the wait, and says why', () => {
+  test('a task that has not failed but will never run ends the wait, with the reason', () => {
     const lost: Seen = { id: 'a', state: RUNNING, desired: SHUTDOWN };
     const attempts = {
       mode: { case: 'replicated', value: { replicas: 1n } },
@@ -434,7 +434,7 @@ describe('convergence', () => {
     assert.equal(convergence.observe(check([ended], options), 1).outcome, 'failed');
   });
 
-  test('what can’t be prepared says when it is tried again', () => {
+  test('the error of a rejected task says when it is retried', () => {
     const task = check([{ id: 'a', state: REJECTED, err: 'no image a' }]).tasks[0];
     assert.ok(task !== undefined);
     const rejected = { ...task, status: { ...task.status, message: 'retrying after 5s' } };

@@ -79,7 +79,7 @@ function host(t: TestContext) {
   return { top, root, pool, file: `${pool.path}.img`, device, mount, status, warnings, write };
 }
 
-test('[POOL9] the usage of a pool whose chunks are all allocated', () => {
+test("[POOL9] the usage of a pool whose chunks are all allocated is read from btrfs's output", () => {
   const text = `Overall:
     Device size:\t\t  1000000
     Device unallocated:\t\t  2000

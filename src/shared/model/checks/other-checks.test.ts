@@ -31,7 +31,7 @@ function check<T>(codec: Codec<T>, problems: (spec: T) => Problems, rows: readon
 const KEY_NAME =
   'invalid name, only 64 [a-zA-Z0-9-_.] characters allowed, and the start and end character must be [a-zA-Z0-9]';
 
-test('[CHK5] secrets and configs', () => {
+test('[CHK5] the name and size of a secret or config are checked', () => {
   const secretSize = 'secret data must be larger than 0 and less than 512000 bytes';
   check(SecretSpec, secretProblems, [
     [{ ...named, data: bytes(1) }, undefined],
@@ -63,7 +63,7 @@ const ipam = (config: { subnet?: string; range?: string; gateway?: string }) => 
 });
 const subnet = '10.1.0.0/24';
 
-test('[CHK6] networks', () => {
+test('[CHK6] the name, driver and subnets of a network are checked', () => {
   check(NetworkSpec, networkProblems, [
     [named, undefined],
     [
@@ -112,7 +112,7 @@ test('[CHK6] networks', () => {
 const cluster = name('default');
 const policy = (alg: string) => ({ policies: [{}, { secret: { alg } }] });
 
-test('[CHK7] clusters', () => {
+test('[CHK7] the certificate lifetime, hash algorithm and other settings of a cluster are checked', () => {
   check(ClusterSpec, clusterProblems, [
     [cluster, undefined],
     [{ ...cluster, caConfig: { nodeCertExpiry: { seconds: 3600 } } }, undefined],
@@ -134,7 +134,7 @@ test('[CHK7] clusters', () => {
 const access = { accessMode: { accessType: { case: 'block', value: {} } } } as const;
 const driver = { driver: { name: 'csi' } };
 
-test('[CHK8] volumes', () => {
+test('[CHK8] the driver, name and access mode of a volume are checked, and cannot change', () => {
   check(VolumeSpec, volumeProblems, [
     [{ ...named, ...access, ...driver }, undefined],
     [{ ...named, ...access }, 'driver must be specified'],

@@ -210,7 +210,7 @@ test('[CHK1] templates are expanded as for a first task', () => {
   }
 });
 
-test('[CHK2] what is not wrong passes', () => {
+test('[CHK2] a valid service spec passes, also with values at each limit', () => {
   const good: readonly Spec[] = [
     {},
     named('a'),

@@ -43,7 +43,7 @@ test('a clock that goes back loses no line while nothing is repeated', () => {
   assert.equal(taken(new ReceivedLines(), lines), '012345');
 });
 
-test('[LOGB7] what is asked for again covers those who are behind', () => {
+test('[LOGB7] a resumed log request starts early enough for the tasks that are behind', () => {
   const received = new ReceivedLines();
   assert.equal(received.rest(undefined), undefined, 'nothing was heard yet');
   taken(received, [{ task: 'quiet', ms: 100, text: 'x' }], 0);
@@ -55,7 +55,7 @@ test('[LOGB7] what is asked for again covers those who are behind', () => {
   assert.equal(received.rest(undefined)?.tail, 0);
 });
 
-test('a node that begins again repeats itself, the others do not', () => {
+test('only the lines of a node that starts its log again are dropped as repeats', () => {
   const received = new ReceivedLines();
   const lines = [
     { task: 'a', ms: 1, text: 'a' },

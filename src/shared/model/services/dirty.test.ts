@@ -129,7 +129,7 @@ const row = (from: Task, own: Partial<ComparedTask> = {}): ComparedTask => ({
   ...own,
 });
 
-test('what tasks share is compared once, what is their own for each', () => {
+test("a spec that tasks share is compared once, and each task's own fields separately", () => {
   let reads = 0;
   const { spec, specVersion } = Service.create({
     spec: { task: { ...image, placement: onManagers }, endpoint: ports(1) },

@@ -48,7 +48,7 @@ test('fields, functions, pipelines, branches and trim marks are expanded', () =>
   }
 });
 
-test('what is not there is an error, never an empty text', () => {
+test('a missing field, key or function in a template is an error, never an empty text', () => {
   for (const [text, message] of [
     ['{{.Bad}}', /can't evaluate field Bad/],
     ['{{.Service.Bad}}', /can't evaluate field Bad in \.Service\.Bad/],
@@ -105,7 +105,7 @@ test('any text either expands or is refused as a template', async () => {
   );
 });
 
-test('slot 0 stands for the node', () => {
+test("in templates, a task with slot 0 has its node's ID as its slot", () => {
   const global = templateContext(Task.create({ ...task, slot: 0 }), node);
   assert.equal(expandTemplate('{{.Task.Slot}} {{.Task.Name}}', global), 'node1 web.node1.task1');
 });

@@ -61,7 +61,7 @@ test('a duration survives its text', async () => {
   assert.equal(durationText({ seconds: 0, nanos: 250_000_000 }), '250ms');
 });
 
-test('sizes and processors', () => {
+test('sizes and CPU counts are parsed, and invalid ones are refused', () => {
   for (const [text, bytes] of [
     ['0', 0],
     ['1048576', 1_048_576],
@@ -95,7 +95,7 @@ test('sizes and processors', () => {
 const readPorts = (text: string): readonly (readonly number[])[] =>
   portsOf(text).map(({ port: p }) => [p.publishedPort, p.targetPort, p.protocol, p.publishMode]);
 
-test('ports: short, ranges, long', () => {
+test('ports are parsed in the short form, as ranges and in the long form', () => {
   for (const [text, ports] of [
     ['80', [[0, 80, 0, 0]]],
     ['8080:80', [[8080, 80, 0, 0]]],
@@ -169,7 +169,7 @@ test('ports: short, ranges, long', () => {
   }
 });
 
-test('mounts: fields and short', () => {
+test('mounts are parsed from fields and from the short form', () => {
   const volume = mountOf('source=data,target=/data,readonly,volume-label=a=b,volume-opt=o=addr=1');
   assert.equal(volume.type, 1);
   assert.equal(volume.readonly, true);
@@ -201,7 +201,7 @@ const file = (name: string, mode = 0o444) => ({
   value: { name, uid: '0', gid: '0', mode },
 });
 
-test('references to secrets, configs and networks', () => {
+test('references to secrets, configs and networks are parsed, and invalid ones are refused', () => {
   assert.deepEqual(secretReferenceOf('key').target, file('key'));
   assert.deepEqual(secretReferenceOf('key:other').target, file('other'));
   assert.deepEqual(configReferenceOf('site').target, file('/site'));
@@ -215,7 +215,7 @@ test('references to secrets, configs and networks', () => {
   assert.throws(() => networkReferenceOf('alias=a'), /has no network name/);
 });
 
-test('small settings', () => {
+test('ulimits, placement preferences and other small settings are parsed or refused', () => {
   assert.deepEqual(ulimitOf('nofile=1024:2048'), { name: 'nofile', soft: 1024, hard: 2048 });
   assert.throws(
     () => ulimitOf('nofile=3:2'),
@@ -259,7 +259,7 @@ test('small settings', () => {
   assert.throws(() => pairOf('=1'), /has no name/);
 });
 
-test('words of a shell', () => {
+test('a command is split into words as by a shell, and a misspelling finds the nearest word', () => {
   assert.deepEqual(shellWords(String.raw`sh -c 'echo "a b"' "x \" y" a\ b ''`), [
     'sh',
     '-c',

@@ -49,7 +49,7 @@ const WRITTEN =
     ' ',
   );
 
-test('a text is what is written, in secrets too', () => {
+test('an unquoted value keeps its spelling wherever a Compose file expects text, also in secrets', () => {
   for (const value of WRITTEN) {
     const desired = read(`
 services:
@@ -88,7 +88,7 @@ secrets: { key: { content: ${value} } }
   }
 });
 
-test('what is written with or without quotes, and empty groups', () => {
+test('a Compose file accepts values with or without quotes, and empty sections', () => {
   const desired = read(`
 services:
   a:
@@ -162,7 +162,7 @@ test('new privileges are kept from programs, in each way that this is written', 
   );
 });
 
-test('folders and variables', () => {
+test("paths resolve from the file's directory or the home directory, and variables come from env_file and defaults", () => {
   const { mounts } = container('    volumes: ["~/data:/data", "$HOME/d:/d", "./web:/web"]');
   assert.deepEqual(
     mounts.map(({ source }) => source),

@@ -305,7 +305,7 @@ test('a stack is called as the environment says, as its file says, or as its fol
   assert.equal(clusterName(inMyShop('name: a'), named, 'compose'), 'other');
 });
 
-test('the example is right', () => {
+test('examples/hello.yaml is read without notes', () => {
   const path = 'examples/hello.yaml';
   const sources = [{ path, bytes: readFileSync(path) }] as const;
   const desired = readComposeFiles(sources, around, { profiles: [] });

@@ -94,7 +94,7 @@ test('a manager refuses unknown or malformed labels, and labels without the cons
   assert.ok(problemsOf(withPlacement(spec, { constraints: [] })).includes(HOST_ACCESS_CONSTRAINT));
 });
 
-test('a change replaces the tasks, and needs managers that implement it', () => {
+test('a change of host access replaces the tasks, and needs managers that implement it', () => {
   const [plain, a, b] = [specOf(''), specOf('devices: [/dev/a]'), specOf('devices: [/dev/b]')];
   assert.ok(replacesRunningTasks(a, b) && replacesRunningTasks(a, plain));
   assert.deepEqual(serviceNeeds(b, a), [{ feature: 'host-access', of: 'managers' }]);

@@ -129,7 +129,7 @@ test('includes that double with new variables at each level end at the limit of 
   );
 });
 
-test('a cluster file has the same limits', () => {
+test('the limit on doubling variables also applies to a cluster file', () => {
   const bytes = Buffer.from(service('user: "${V40}"'));
   assert.throws(
     () => readClusterFile(bytes, `${FOLDER}/cluster.yaml`, withFiles({ '.env': DOUBLING })),

@@ -48,7 +48,7 @@ test('a file of variables is read as Compose reads it', () => {
   }
 });
 
-test('names: alone they take the value outside, and some have colons or dots', () => {
+test('in an env file, a name alone takes its value from the environment, and names may have colons or dots', () => {
   assert.deepEqual(read('# a\n\nOUT\nNO\nexport OUT # b\n'), { OUT: 'out' });
   assert.deepEqual(read('Logging:Level=info\nspring.url=x\na-b=1'), {
     'Logging:Level': 'info',

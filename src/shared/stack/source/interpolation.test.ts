@@ -17,7 +17,7 @@ const braces: Variables = {
   hasShortForm: false,
 };
 
-test("variables as in Compose's files", () => {
+test('variables are interpolated as in Compose files', () => {
   for (const [text, expected] of [
     ['$A-${A}.$_b2', 'one-one.two'],
     ['${NO:-x}${NO-x}${EMPTY:-x}${EMPTY-x}${A:-x}', 'xxxone'],

@@ -54,7 +54,7 @@ test('a text that YAML would take as a tag or an anchor has to stand in quotes',
   assert.deepEqual(read('a: "!x"\nb: a!b&c*d\nc: !!str 012'), { a: '!x', b: 'a!b&c*d', c: '012' });
 });
 
-test('anchors, aliases and merge keys', () => {
+test('YAML anchors, aliases and merge keys are resolved', () => {
   assert.deepEqual(
     read(`
 x-common: &common { image: a, tty: true }

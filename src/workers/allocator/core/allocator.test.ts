@@ -77,7 +77,7 @@ test('[AL17] a task that waits on ingress goes on when its service has left it, 
   for (const task of waiting) assert.deepEqual(world.addressesOf(task), []);
 });
 
-test('[AL15] an address asked for is had, or waited for and nothing else', () => {
+test('[AL15] a task that requests an address gets it or waits for it, and takes no other', () => {
   const world = new World();
   const network = world.network({ name: 'web', subnet: '10.5.0.0/24' });
   const [one, two] = world.request(2, { networks: [network], wanted: ['10.5.0.2'] });
@@ -193,7 +193,7 @@ test('[AL16] a VIP that is not to be had says so, and so do the tasks that wait 
   );
 });
 
-test('[AL17] what is freed goes to nodes, then services, then tasks, then those who ask anew', () => {
+test('[AL17] a freed address goes to waiting nodes, then services, then tasks, then new requests', () => {
   const world = new World();
   const network = world.network({ subnet: '10.5.0.0/29' });
   const node = world.node();
@@ -240,7 +240,7 @@ test('[AL17] a waiter of two full networks does not keep others from what is fre
   assert.deepEqual(world.addressesOf(both ?? 0), ['10.5.0.2/30', '10.6.0.2/30']);
 });
 
-test('[AL19] VIPs in VIP mode; in DNSRR only the one of published ports', () => {
+test('[AL19] a service gets a VIP on each network in VIP mode, and in DNSRR mode only one for its published ports', () => {
   const world = new World();
   world.network({ name: 'ingress', ingress: true });
   const web = world.network({ name: 'web' });

@@ -49,7 +49,7 @@ test('[AL5] the pools of the cluster are honoured', () => {
   );
 });
 
-test('[AL6] what the user names is honoured', () => {
+test('[AL6] a subnet, range, gateway and reserved addresses that the user sets are honored', () => {
   const world = new World();
   const network = world.network({
     subnet: '192.168.5.0/24',
@@ -87,7 +87,7 @@ test('[AL6] the edges of a subnet are not given, but for subnets that have none'
   }
 });
 
-test('[AL7] [AL9] what cannot be had is refused in words', () => {
+test('[AL7] [AL9] a network that cannot be allocated is refused with the reason', () => {
   const prefix = 'failed allocating pools and gateway IP for network web: ';
   for (const [init, want] of [
     [
@@ -156,7 +156,7 @@ test('[AL7] [AL11] a refused network is tried again when another goes, with thos
   assert.deepEqual(world.addressesOf(task ?? 0), ['10.5.1.2/24']);
 });
 
-test('[AL11] who waited for a network that goes has the others', () => {
+test('[AL11] a task that waited for a network gets its other networks when that one is removed', () => {
   const world = new World();
   const full = world.network({ subnet: '10.5.0.0/31' });
   const other = world.network();
@@ -195,7 +195,7 @@ test('[AL10] a second ingress network waits until the first is gone', () => {
   assert.deepEqual(world.nodes.get(node), [{ network: second, address: '10.0.1.2/24' }]);
 });
 
-test('[AL1] [AL2] what the store holds is kept, right or not', () => {
+test('[AL1] [AL2] stored allocations are kept, even if they are inconsistent', () => {
   const world = new World();
   const a = world.network({ name: 'a', subnet: '10.5.0.0/24' });
   const b = world.network({ name: 'b', subnet: '10.6.0.0/24' });

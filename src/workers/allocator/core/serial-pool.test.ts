@@ -112,7 +112,7 @@ test('the last free number of a full pool of the largest size is found', () => {
   assert.equal(pool.take(), 40_000, 'full pages are passed');
 });
 
-test('freeing what is not taken is our own mistake', () => {
+test('freeing a number that is not allocated throws', () => {
   const pool = new SerialPool({ size: 4, low: 0, high: 4 });
   assert.throws(() => pool.release(1), /cannot free 1: it is not allocated/);
   assert.throws(() => pool.has(4), /4 is not in the pool/);

@@ -56,7 +56,7 @@ const DESTINATION = { serviceId: 's', protocol: 0, target: 80 };
 
 type Event = { readonly id: string; readonly what: 'open' | 'drain' | 'gone' };
 
-test('[MSH4] [MSH9] who drains is never chosen, and events of different tasks may change places', async () => {
+test("[MSH4] [MSH9] a draining task is never chosen, and the order of different tasks' events does not matter", async () => {
   const event = fc.record<Event>({
     id: fc.constantFrom('a', 'b', 'c'),
     what: fc.constantFrom('open', 'drain', 'gone'),

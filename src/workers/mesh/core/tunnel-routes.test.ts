@@ -25,7 +25,7 @@ function setUp() {
   return { routes, receive };
 }
 
-test('[TUN2] the kernel is told what is new, what is elsewhere now, and what has gone', () => {
+test("[TUN2] the kernel's tunnel entries are updated for new, moved and removed addresses", () => {
   const { routes, receive } = setUp();
   receive(machine('192.0.2.1', ['10.0.1.5', 'fd00::5'], ['10.0.1.200']));
   assert.deepEqual(routes.takeCommands('tun'), {

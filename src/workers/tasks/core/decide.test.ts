@@ -17,7 +17,7 @@ const done = { outcome: { kind: 'done' }, attached: NOTHING_ATTACHED } as const;
 const status = (state: TaskState, message = 'before'): TaskStatus =>
   TaskStatus.create({ state, message, timestamp: { seconds: 1 } });
 
-test('[TSK1] [TSK2] [TSK3] [TSK4] [TSK5] the next action for every state and wish', () => {
+test("[TSK1] [TSK2] [TSK3] [TSK4] [TSK5] the next action follows from a task's state and desired state", () => {
   for (const [state, desired, want] of [
     [S.NEW, S.SHUTDOWN, 'shutdown'],
     [S.PREPARING, S.SHUTDOWN, 'shutdown'],

@@ -43,7 +43,7 @@ test('[DEP3] a secret made for this task stands in for the common one', () => {
   assert.equal(Buffer.from(store.viewFor(task).secret('s1').spec.data).toString(), 'common');
 });
 
-test('[DEP4] nothing is left after a clear', () => {
+test('[DEP4] a cleared dependency store has no secrets', () => {
   const store = new DependencyStore();
   store.putSecret(secret('s1', 'x'));
   store.clear();

@@ -40,7 +40,7 @@ test('[TSK4] [TSK11] READY holds until RUNNING is wished', () => {
   assert.deepEqual(words(task.updated(2)), ['report 448', 'start']);
 });
 
-test('[TSK10] what says nothing new, or wants less, is ignored', () => {
+test('[TSK10] an assignment that changes nothing, or lowers the desired state, is ignored', () => {
   const task = machine(S.RUNNING);
   task.begin(1);
   assert.equal(task.accepts(1, S.RUNNING), false);
@@ -124,12 +124,12 @@ test('[TSK13] a removal waits for the running operation, and is tried again whil
   assert.deepEqual(words(task.removed(FATAL)), ['forget']);
 });
 
-test('[TSK14] a stored status is gone on from', () => {
+test('[TSK14] a task resumes from its stored status', () => {
   assert.deepEqual(words(machine(S.RUNNING, S.STARTING).begin(1)), ['start']);
   assert.deepEqual(words(machine(S.RUNNING, S.READY).begin(1)), ['report 448', 'start']);
 });
 
-test('[TSK15] what failed, or was over when adopted, is ended', () => {
+test('[TSK15] a task that fails, or is adopted in a terminal state, is terminated', () => {
   const task = machine(S.RUNNING, S.STARTING);
   task.begin(1);
   assert.deepEqual(finish(task, FATAL), ['report 704', 'terminate']);

@@ -147,7 +147,7 @@ export function executorContract(
       });
     };
 
-    test('[EXE1] it describes its machine and itself', async () => {
+    test('[EXE1] the executor describes its host and its runtime', async () => {
       const { hostname, platform, resources, engine } = await executor.describe();
       assert.notEqual(hostname, '');
       assert.notEqual(platform?.os, '');
@@ -231,7 +231,7 @@ export function executorContract(
       await resisting.terminate();
     });
 
-    test('[EXE5] terminate does not ask', async () => {
+    test('[EXE5] terminate kills a task without a grace period', async () => {
       await using task = make(machine.task({ does: 'resist', graceMs: 60_000 }));
       await listens(task);
       await task.terminate();
@@ -286,7 +286,7 @@ export function executorContract(
       await successor.close();
     });
 
-    test('[EXE8] what nobody knows can be found and discarded', async () => {
+    test('[EXE8] the leftovers of an unknown task can be found and discarded', async () => {
       const task = machine.task({ does: 'resist', graceMs: 60_000 });
       const controller = executor.controller(task, NONE);
       await run(controller);

@@ -11,7 +11,7 @@ function setUp() {
   return { clock, history: new CaptureHistory(() => clock.nowMs) };
 }
 
-test('[VND14] the delay doubles up to an hour, and starts again after a success', () => {
+test('[VND14] the delay after failed captures doubles up to an hour, and starts again after a success', () => {
   const { clock, history } = setUp();
   const volumes = [{ name: 'data', recordId: 'rec', epoch: 1 }];
   const attempt = { purpose: 'copy', volumes, maxPauseMs: 10_000 } as const;

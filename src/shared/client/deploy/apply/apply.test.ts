@@ -121,7 +121,7 @@ test('objects of others that have the name are refused, and so is a network that
 const pairOf = (a: string, b: string): string =>
   `{ name: demo, services: { a: { image: x${a} }, b: { image: x${b} } } }`;
 
-test('who waits for whom may be turned round', async () => {
+test('a deploy can reverse the dependency between two services', async () => {
   await using socket = await openControlSocket();
   await withCluster(socket.path, async (cluster) => {
     await apply(cluster, pairOf(', depends_on: [b]', ''));

@@ -70,7 +70,7 @@ test('[MNG31] the plan says that visitors look private if a node loses their add
   assert.equal(await isAnnounced([reporting('processes', 'process')]), true);
 });
 
-test('[MNG31] it says so too if the defaults lose it', async () => {
+test("[MNG31] the plan says that visitors look private if Swarm's defaults lose their address", async () => {
   const networks = { back: { internal: true }, front: {} };
   // Its ports are closed, so it has no visitors.
   assert.equal(await isAnnounced([ABLE], { networks: ['back'] }, networks), false);
@@ -81,7 +81,7 @@ test('[MNG31] it says so too if the defaults lose it', async () => {
   );
 });
 
-test('[MNG31] it says nothing of a service that has no visitors, or does not need the address', async () => {
+test("[MNG31] the plan does not mention the client's address for a service that has no visitors, or does not need it", async () => {
   assert.equal(await isAnnounced([reporting('laptop', 'docker', '127.0.0.1')]), false);
   for (const web of [
     { ports: [] },
@@ -124,7 +124,7 @@ test('[MNG33] the address 0.0.0.0 means IPv4 alone', async () => {
   });
 });
 
-test("[MNG33] that address never opens more than a node's publish addresses", () => {
+test("[MNG33] the address 0.0.0.0 never opens more than a node's publish addresses", () => {
   const ipv4 = { ...NO_PORT_OPTIONS, address: '0.0.0.0' };
   assert.deepEqual(listenAddresses(ipv4, ['::']), ['0.0.0.0']);
   assert.deepEqual(listenAddresses(ipv4, ['127.0.0.1', '::1']), ['127.0.0.1']);

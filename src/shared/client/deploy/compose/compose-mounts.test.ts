@@ -75,7 +75,7 @@ test('[MNG51] options of mounts become labels, without a warning', async () => {
   assert.deepEqual(said, []);
 });
 
-test("[MNG51] a service with Swarm's defaults gets a warning instead", async () => {
+test("[MNG51] a service with Swarm's defaults gets a warning that its mount options are ignored", async () => {
   const older = { ...OPTIONS, deploy: { labels: { 'com.skein.defaults': 'swarm' } } };
   const ignored = async (nodes?: Node[]) => {
     const { labels, said } = await planned(older, nodes);

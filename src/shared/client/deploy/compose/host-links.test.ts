@@ -102,7 +102,7 @@ const READERS: Readonly<Record<string, readonly [object, readonly string[]]>> = 
 };
 
 for (const [name, [services, members]] of Object.entries(READERS)) {
-  test(`[MNG62] the group of ${name}`, () =>
+  test(`[MNG62] with ${name}, exactly the services that need one node form a group`, () =>
     inCluster(async (cluster) => {
       const planned = await deployFile(cluster, { services: { ...services, db: { image } } });
       assert.deepEqual(

@@ -64,7 +64,7 @@ test('profiles: spaces are ignored, the flag replaces the variable, and files of
   );
 });
 
-test('a published range, an empty published port and the booleans of YAML 1.1', () => {
+test('a published range, an empty published port and the booleans of YAML 1.1 are accepted', () => {
   const stack = readCompose(
     [
       'services: { a: { image: a, tty: yes, networks: [n], ports: [{ target: 80, published: 8000-8001 }, { target: 81, published: "" }] } }\nnetworks: { n: { external: yes } }',

@@ -446,7 +446,7 @@ describe('docker', { skip: skip ?? false }, () => {
     await assert.rejects(prepared, isOld ? /volume subpath requires Docker Engine/ : /absent/);
   });
 
-  test('[DOC3] an image that is not to be had is told of with the registry’s words', async () => {
+  test('[DOC3] an image that cannot be pulled fails with the registry’s error', async () => {
     await using controller = make(taskOf({ image: 'nowhere.invalid/absent:1' }));
     const expected =
       /No such image: nowhere\.invalid\/absent:1 \(pulling it failed: .*nowhere\.invalid/s;
@@ -679,7 +679,7 @@ describe('docker', { skip: skip ?? false }, () => {
     );
   });
 
-  test('[DOC7] the host’s network, none of it, and ingress which is left out', async () => {
+  test('[DOC7] a container gets the host’s network or none as asked, and the ingress network is left out', async () => {
     // Docker 28 stores the default network under its name.
     const byDefault = defaultEngineVersion() === '28' ? 'bridge' : 'default';
     for (const [networks, mode] of [

@@ -56,7 +56,7 @@ test('[EXE9] the times of log lines are exact', () => {
   }
 });
 
-test('[DOC3] a digest decides alone', () => {
+test('[DOC3] an image reference with a digest loses its tag', () => {
   for (const [image, want] of [
     ['busybox', 'busybox'],
     ['host:5000/team/app:1.2', 'host:5000/team/app:1.2'],
@@ -67,7 +67,7 @@ test('[DOC3] a digest decides alone', () => {
   }
 });
 
-test('archives are what tar reads', async () => {
+test('tar can read the archives that Skein writes', async () => {
   const long = `${'d'.repeat(90)}/${'f'.repeat(60)}`;
   const archive = await tar([
     { kind: 'directory', path: 'dir', mode: 0o755 },

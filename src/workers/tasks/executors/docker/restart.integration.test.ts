@@ -91,16 +91,19 @@ for (const [store, flags] of Object.entries(STORES)) {
     await using node = await open(engine, directory);
     const { executor, prepare, run, secret, warnings } = node;
 
-    await t.test('with its deletions, also after the old container is removed', async () => {
-      assert.equal(await run('a1', '', `rm /bin/vi; ${COUNT}`), '1');
-      assert.equal(await run('a2', 'a1', `test ! -e /bin/vi; ${COUNT}`), '2');
-      await engine.docker('ps', '--all', '--size');
-      await executor.discard('a1');
-      assert.equal(await run('a3', 'a2,a1', COUNT), '3');
-      assert.equal(await run('a4', '', `test -e /bin/vi; ${COUNT}`), '1');
-    });
+    await t.test(
+      'a restarted task keeps its deletions, also after the old container is removed',
+      async () => {
+        assert.equal(await run('a1', '', `rm /bin/vi; ${COUNT}`), '1');
+        assert.equal(await run('a2', 'a1', `test ! -e /bin/vi; ${COUNT}`), '2');
+        await engine.docker('ps', '--all', '--size');
+        await executor.discard('a1');
+        assert.equal(await run('a3', 'a2,a1', COUNT), '3');
+        assert.equal(await run('a4', '', `test -e /bin/vi; ${COUNT}`), '1');
+      },
+    );
 
-    await t.test('through tasks that have not started, or could not', async () => {
+    await t.test('files are kept across tasks that have not started, or could not', async () => {
       await run('b1', '', COUNT);
       await prepare('b2', 'b1', COUNT, {});
       const failing = await prepare('b3', 'b2,b1', '', { command: ['missing'] });
@@ -111,7 +114,7 @@ for (const [store, flags] of Object.entries(STORES)) {
       assert.equal(await run('b5', 'b4,b3,b2', COUNT), '2');
     });
 
-    await t.test('with its own secrets', async () => {
+    await t.test('a restarted task has its own secrets', async () => {
       const target = { case: 'file', value: { name: 'key', mode: 0o444 } } as const;
       const own = { secrets: [{ secretId: 's', target }] };
       const script = `cat /run/secrets/key; ${COUNT}`;
@@ -120,41 +123,50 @@ for (const [store, flags] of Object.entries(STORES)) {
       assert.equal(await run('c2', 'c1', script, own), 'key 2');
     });
 
-    await t.test('[DOC211] and its image, although the tag has moved', async () => {
-      await engine.docker('tag', 'busybox:latest', 'moving:latest');
-      const own = { image: 'moving:latest' };
-      await run('d1', '', COUNT, own);
-      await engine.docker('commit', '--change=ENV IMAGE=new', 'app.1.b2', 'moving:latest');
-      assert.equal(await run('d2', 'd1', `printf "$IMAGE"; ${COUNT}`, own), '2');
-      assert.equal(await run('d3', '', `printf "$IMAGE"; ${COUNT}`, own), 'new1');
-    });
+    await t.test(
+      '[DOC211] a restarted task keeps its image, although the tag has moved',
+      async () => {
+        await engine.docker('tag', 'busybox:latest', 'moving:latest');
+        const own = { image: 'moving:latest' };
+        await run('d1', '', COUNT, own);
+        await engine.docker('commit', '--change=ENV IMAGE=new', 'app.1.b2', 'moving:latest');
+        assert.equal(await run('d2', 'd1', `printf "$IMAGE"; ${COUNT}`, own), '2');
+        assert.equal(await run('d3', '', `printf "$IMAGE"; ${COUNT}`, own), 'new1');
+      },
+    );
 
-    await t.test('unless a restore has replaced its data since', async () => {
-      await run('f1', '', COUNT, withEpoch(1));
-      assert.equal(await run('f2', 'f1', COUNT, withEpoch(1)), '2');
-      assert.equal(await run('f3', 'f2,f1', COUNT, withEpoch(2)), '1');
-      assert.equal(await run('f4', 'f3,f2,f1', COUNT, withEpoch(2)), '2');
-    });
+    await t.test(
+      'a restarted task loses its files if a restore has replaced its data since',
+      async () => {
+        await run('f1', '', COUNT, withEpoch(1));
+        assert.equal(await run('f2', 'f1', COUNT, withEpoch(1)), '2');
+        assert.equal(await run('f3', 'f2,f1', COUNT, withEpoch(2)), '1');
+        assert.equal(await run('f4', 'f3,f2,f1', COUNT, withEpoch(2)), '2');
+      },
+    );
 
-    await t.test('[DOC212] but not the SQLite log that the node has applied', async () => {
-      const input = join(directory, 'in');
-      mkdirSync(input);
-      using database = new DatabaseSync(join(directory, 'db'));
-      database.exec('PRAGMA journal_mode=WAL; CREATE TABLE t (a); INSERT INTO t VALUES (1)');
-      secret.data = readFileSync(join(directory, 'db'));
-      writeFileSync(join(input, 'log'), readFileSync(join(directory, 'db-wal')));
-      database.exec('PRAGMA wal_checkpoint(TRUNCATE)');
-      const target = { case: 'file', value: { name: '/app.db', mode: 0o640 } } as const;
-      const own = {
-        labels: { 'com.skein.file./app.db': 'rw:./app.db' },
-        mounts: [{ type: MountType.BIND, source: input, target: '/in' }],
-        secrets: [{ secretId: 's', target }],
-      };
-      await run('e1', '', `cat /in/log >/app.db-wal; chown 7:8 /app.db-wal; ${COUNT}`, own);
-      const script = `cp /app.db /in; stat -c '%s %u:%g' /app.db-wal; ${COUNT}`;
-      assert.equal(await run('e2', 'e1', script, own), '0 7:8\n2');
-      assert.ok(readFileSync(join(input, 'app.db')).equals(readFileSync(join(directory, 'db'))));
-    });
+    await t.test(
+      '[DOC212] a restarted task does not keep the SQLite log that the node has applied',
+      async () => {
+        const input = join(directory, 'in');
+        mkdirSync(input);
+        using database = new DatabaseSync(join(directory, 'db'));
+        database.exec('PRAGMA journal_mode=WAL; CREATE TABLE t (a); INSERT INTO t VALUES (1)');
+        secret.data = readFileSync(join(directory, 'db'));
+        writeFileSync(join(input, 'log'), readFileSync(join(directory, 'db-wal')));
+        database.exec('PRAGMA wal_checkpoint(TRUNCATE)');
+        const target = { case: 'file', value: { name: '/app.db', mode: 0o640 } } as const;
+        const own = {
+          labels: { 'com.skein.file./app.db': 'rw:./app.db' },
+          mounts: [{ type: MountType.BIND, source: input, target: '/in' }],
+          secrets: [{ secretId: 's', target }],
+        };
+        await run('e1', '', `cat /in/log >/app.db-wal; chown 7:8 /app.db-wal; ${COUNT}`, own);
+        const script = `cp /app.db /in; stat -c '%s %u:%g' /app.db-wal; ${COUNT}`;
+        assert.equal(await run('e2', 'e1', script, own), '0 7:8\n2');
+        assert.ok(readFileSync(join(input, 'app.db')).equals(readFileSync(join(directory, 'db'))));
+      },
+    );
 
     assert.deepEqual(warnings, []);
   });

@@ -22,7 +22,7 @@ afterEach(() => rmSync(root, { recursive: true }));
 const LIMITS = { memoryBytes: 1 << 20, nanoCpus: 5e8, processes: 10 };
 const read = (...path: string[]): string => readFileSync(join(root, ...path), 'utf8');
 
-test('[PRC8] version 1: each controller has its own hierarchy', () => {
+test("[PRC8] with cgroup v1, limits are written to each controller's own hierarchy", () => {
   for (const name of ['memory', 'cpu,cpuacct']) mkdirSync(join(root, name));
   const mounts = [
     `cgroup ${root}/memory cgroup rw,relatime,memory 0 0`,
@@ -46,7 +46,7 @@ test('[PRC8] version 1: each controller has its own hierarchy', () => {
   assert.equal(groups.remove('t1'), false, 'a group that is in use stays');
 });
 
-test('[PRC8] version 2: one hierarchy, whose controllers are handed down', () => {
+test('[PRC8] with cgroup v2, limits are written to one hierarchy, whose controllers are enabled for children', () => {
   writeFileSync(join(root, 'cgroup.subtree_control'), '');
   const groups = new ControlGroups('node1', `cgroup2 ${root} cgroup2 rw 0 0`);
   assert.equal(groups.version, 2);

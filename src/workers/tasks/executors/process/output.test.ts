@@ -92,7 +92,7 @@ test('[PRC6] output is taken once, in lines, by whatever worker', async () => {
   assert.deepEqual((await read(successor)).toSorted(), ['bad', 'four', 'one', 'three', 'two']);
 });
 
-test('[PRC6] what was read is cut, and too much is left out and said', async () => {
+test('[PRC6] output files are truncated once they are read, and excess output is dropped with a notice', async () => {
   const journal = new Journal(directory, 1 << 30);
   const output = new Output(directory, journal);
   const files = output.open();
@@ -123,7 +123,7 @@ test('[PRC6] a line without end is told in pieces', async () => {
   );
 });
 
-test('[PRC6] of more than can be read the files are cut all the same, a turn at a time', async () => {
+test('[PRC6] a flood of output is truncated and dropped, with a bounded number of lines for each turn', async () => {
   const journal = new Journal(directory, 1 << 20);
   const output = new Output(directory, journal);
   const files = output.open();

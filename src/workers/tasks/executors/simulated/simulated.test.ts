@@ -107,7 +107,7 @@ test('[SIM2] labels of the service and of the container change the plan', async 
   }
 });
 
-test('[SIM3] rates are met', async () => {
+test('[SIM3] simulated tasks are rejected at the configured rate', async () => {
   const rejected = (await schedule(3, false)).filter((line) => line.endsWith('rejected'));
   assert.ok(rejected.length > 8 && rejected.length < 36, `${rejected.length} of 100 at 20 %`);
 });

@@ -106,7 +106,7 @@ test("[DOC154] [DOC171] a kept database gets its ended writer's log", { skip }, 
   await using node = open(engine);
   const { at, start, sent, whole, warnings, executor } = node;
 
-  await t.test('in place, and only once', async () => {
+  await t.test('the log is applied in place, and only once', async () => {
     const { path, end, controller } = await start('once1', `${CRASH}; exit 1`);
     const { ino, mode } = statSync(path);
     await assert.rejects(end(), /non-zero/);
@@ -116,58 +116,70 @@ test("[DOC154] [DOC171] a kept database gets its ended writer's log", { skip }, 
     await controller.remove();
     assert.equal(statSync(path).size, whole.length + 1);
   });
-  await t.test('before the next start, also if a reboot has removed a mount', async () => {
-    const { container } = await start('boot1', `${CRASH}; touch /in/done; exec sleep 600`);
-    await until('the log is written', 30_000, () => existsSync(at('boot1/done')));
-    const { Pid } = (await container.inspect()).State;
-    await engine.kill();
-    process.kill(Pid, 'SIGKILL');
-    await engine.launch();
-    rmSync(at('boot1'), { recursive: true });
-    await start('boot2', 'cp /app.db /in');
-    assert.ok(whole.equals(readFileSync(at('boot2/app.db'))));
-  });
-  await t.test('or the next start fails, and the container stays', async () => {
-    const { path, controller } = await start('fail1', CRASH);
-    mkdirSync(`${path}.log.new`);
-    await assert.rejects(start('fail2', 'true'), /cannot recover the last writes/);
-    await assert.rejects(controller.remove(), /cannot recover the last writes/);
-    rmSync(`${path}.log.new`, { recursive: true });
-    await executor.discard?.('fail1');
-    assert.ok(whole.equals(readFileSync(path)));
-  });
-  await t.test('not beside a running writer, after a change, or from the image', async () => {
-    const other = await node.running('two1', CRASH);
-    await (await start('two2', CRASH)).end();
-    const changed = await start('late1', CRASH);
-    utimesSync(changed.path, 0, new Date(Date.now() + 5000));
-    await changed.end();
-    const old = await start('old1', 'true');
-    const data = readFileSync(at('log'));
-    await old.container.putArchive(
-      await tar([{ kind: 'file', path: 'app.db-wal', mode: 0o644, data }]),
-      { path: '/' },
-    );
-    await old.end();
-    for (const { path } of [other, changed, old]) assert.ok(sent.equals(readFileSync(path)));
-    assert.equal(warnings.filter((text) => text.includes('another writer')).length, 2);
-    await other.controller.terminate();
-  });
-  await t.test('beside a container that has at most read it', async () => {
-    for (const [name, script] of [
-      ['unused', 'true'],
-      ['read', ': >/app.db-wal'],
-      ['open', ': >/app.db-wal'],
-    ] as const) {
-      const { path, controller } = await node.running(`${name}1`, script);
-      // A checkpoint changes the file's time.
-      const { end } = await start(`${name}2`, `touch /app.db; ${CRASH}`);
-      await (name === 'open' ? whileLocked(path, 'r', end) : end());
-      assert.ok(whole.equals(readFileSync(path)), name);
-      await controller.terminate();
-    }
-  });
-  await t.test('not after another writer has emptied its own log', async () => {
+  await t.test(
+    'the log is applied before the next start, also if a reboot has removed a mount',
+    async () => {
+      const { container } = await start('boot1', `${CRASH}; touch /in/done; exec sleep 600`);
+      await until('the log is written', 30_000, () => existsSync(at('boot1/done')));
+      const { Pid } = (await container.inspect()).State;
+      await engine.kill();
+      process.kill(Pid, 'SIGKILL');
+      await engine.launch();
+      rmSync(at('boot1'), { recursive: true });
+      await start('boot2', 'cp /app.db /in');
+      assert.ok(whole.equals(readFileSync(at('boot2/app.db'))));
+    },
+  );
+  await t.test(
+    'if the log cannot be applied, the next start fails and the container stays',
+    async () => {
+      const { path, controller } = await start('fail1', CRASH);
+      mkdirSync(`${path}.log.new`);
+      await assert.rejects(start('fail2', 'true'), /cannot recover the last writes/);
+      await assert.rejects(controller.remove(), /cannot recover the last writes/);
+      rmSync(`${path}.log.new`, { recursive: true });
+      await executor.discard?.('fail1');
+      assert.ok(whole.equals(readFileSync(path)));
+    },
+  );
+  await t.test(
+    'no log is applied beside a running writer, after a change, or from the image',
+    async () => {
+      const other = await node.running('two1', CRASH);
+      await (await start('two2', CRASH)).end();
+      const changed = await start('late1', CRASH);
+      utimesSync(changed.path, 0, new Date(Date.now() + 5000));
+      await changed.end();
+      const old = await start('old1', 'true');
+      const data = readFileSync(at('log'));
+      await old.container.putArchive(
+        await tar([{ kind: 'file', path: 'app.db-wal', mode: 0o644, data }]),
+        { path: '/' },
+      );
+      await old.end();
+      for (const { path } of [other, changed, old]) assert.ok(sent.equals(readFileSync(path)));
+      assert.equal(warnings.filter((text) => text.includes('another writer')).length, 2);
+      await other.controller.terminate();
+    },
+  );
+  await t.test(
+    'the log is applied beside a container that has at most read the database',
+    async () => {
+      for (const [name, script] of [
+        ['unused', 'true'],
+        ['read', ': >/app.db-wal'],
+        ['open', ': >/app.db-wal'],
+      ] as const) {
+        const { path, controller } = await node.running(`${name}1`, script);
+        // A checkpoint changes the file's time.
+        const { end } = await start(`${name}2`, `touch /app.db; ${CRASH}`);
+        await (name === 'open' ? whileLocked(path, 'r', end) : end());
+        assert.ok(whole.equals(readFileSync(path)), name);
+        await controller.terminate();
+      }
+    },
+  );
+  await t.test('no log is applied after another writer has emptied its own log', async () => {
     const script = 'touch /app.db /app.db-wal; cat /in/index >/app.db-shm';
     const other = await node.running('runs1', script);
     await (await start('runs2', CRASH)).end();
@@ -181,13 +193,16 @@ test("[DOC154] [DOC171] a kept database gets its ended writer's log", { skip }, 
     }
     await other.controller.terminate();
   });
-  await t.test('not after the checkpoint of a writer that has ended since', async () => {
-    const { path, controller } = await node.running('gone1', CRASH);
-    await (await start('gone2', `touch /app.db; ${CRASH}`)).end();
-    await controller.terminate();
-    await controller.remove();
-    assert.ok(sent.equals(readFileSync(path)));
-  });
+  await t.test(
+    'no log is applied after the checkpoint of a writer that has ended since',
+    async () => {
+      const { path, controller } = await node.running('gone1', CRASH);
+      await (await start('gone2', `touch /app.db; ${CRASH}`)).end();
+      await controller.terminate();
+      await controller.remove();
+      assert.ok(sent.equals(readFileSync(path)));
+    },
+  );
 });
 
 test(
