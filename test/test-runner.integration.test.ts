@@ -28,6 +28,7 @@ after(() => rmSync(root, { recursive: true }));
 for (const part of [
   'package.json',
   'tools/test.ts',
+  'tools/test-times.ts',
   'tools/test-runner',
   'test/support/long.ts',
   'src/workers/tasks/executors/docker/testing/engine-versions.ts',
@@ -249,6 +250,29 @@ test("the history has each file's result, time and load", () => {
     ],
   );
   assert.ok(entries.every(({ ms, load }) => Number.isInteger(ms) && Number.isFinite(load)));
+});
+
+test('test-times records the median of passing runs, and the longest file then starts first', (t) => {
+  t.after(() => git('checkout', '-q', 'tools'));
+  const runs = [
+    { file: 'chance/a.test.ts', ms: 1000 },
+    ...[9000, 2040, 500].map((ms) => ({ file: 'prints/passes.test.ts', ms })),
+    { file: 'chance/a.test.ts', ms: 60_000, passed: false },
+    { file: 'chance/a.test.ts', ms: 60_000, long: true },
+    { file: 'removed.test.ts', ms: 1000 },
+  ];
+  mkdirSync(join(root, 'test-results'), { recursive: true });
+  writeFileSync(
+    join(root, 'test-results/history.jsonl'),
+    runs.map((run) => `${JSON.stringify({ passed: true, ...run })}\n`).join(''),
+  );
+  execFileSync(process.execPath, ['tools/test-times.ts'], { cwd: root });
+  const table = JSON.parse(readFileSync(join(root, 'tools/test-runner/times.json'), 'utf8'));
+  assert.equal(table['chance/a.test.ts'], 1);
+  assert.equal(table['prints/passes.test.ts'], 2);
+  assert.ok(!('removed.test.ts' in table));
+  const { stdout } = npmTest(['--verbose', 'chance', 'prints/passes.test.ts']);
+  assert.match(stdout, /✔ unremarkable[^]*✔ a /);
 });
 
 test('a file that passes and fails on one commit is listed with its rate', (t) => {

@@ -6,8 +6,8 @@ import { test } from 'node:test';
 import { AREAS, patternsOf } from '../tools/test-runner/areas.ts';
 import { testsOfChanges } from '../tools/test-runner/changed.ts';
 import { isRequested, LONG_FILES } from '../tools/test-runner/long-files.ts';
-import { SLOW_FILES } from '../tools/test-runner/slow-files.ts';
 import { ON_OLD_DOCKER, planOf, ROOT, testFiles, UsageError } from '../tools/test-runner/stages.ts';
+import { isSlow } from '../tools/test-runner/times.ts';
 
 const FILES = [
   'src/a/one.integration.test.ts',
@@ -63,8 +63,10 @@ const unitFilesOf = (...args: readonly string[]): ReadonlySet<string> =>
   new Set(planOf(args, testFiles()).find(({ stage }) => stage === 'unit')?.files);
 
 test('only a run without arguments leaves out the slow unit test files', () => {
-  assert.deepEqual(unitFilesOf('unit').difference(unitFilesOf()), SLOW_FILES);
-  assert.deepEqual(unitFilesOf(...SLOW_FILES), SLOW_FILES);
+  const slow = new Set([...unitFilesOf('--ci')].filter(isSlow));
+  assert.notEqual(slow.size, 0);
+  assert.deepEqual(unitFilesOf('--ci').difference(unitFilesOf()), slow);
+  assert.deepEqual(unitFilesOf(...slow), slow);
 });
 
 test('only the install stage installs, and only when it is named', () => {

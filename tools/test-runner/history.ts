@@ -10,7 +10,7 @@ import { ROOT } from './stages.ts';
 export const HISTORY = 'test-results/history.jsonl';
 const PATH = resolve(ROOT, HISTORY);
 
-type Entry = {
+export type Entry = {
   readonly file: string;
   readonly passed: boolean;
   readonly ms: number;
@@ -47,7 +47,7 @@ export function recordInHistory({ type, data }: TestEvent, env: NodeJS.ProcessEn
   appendFileSync(PATH, `${JSON.stringify(entry)}\n`);
 }
 
-function readHistory(): readonly Entry[] {
+export function readHistory(): readonly Entry[] {
   const text = existsSync(PATH) ? readFileSync(PATH, 'utf8') : '';
   // Matches whole entries only, because a full disk can cut one short.
   return (text.match(/\{[^{}\n]*\}$/gm) ?? []).map((line): Entry => JSON.parse(line));

@@ -1,10 +1,14 @@
-/** Runs test files with Node's test runner, each in its own process. */
+/** Runs test files with Node's test runner. */
+import { mkdtempDisposableSync } from 'node:fs';
 import { enableCompileCache } from 'node:module';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { run } from 'node:test';
 import { spec, type TestEvent } from 'node:test/reporters';
 import { onlyFailedFiles } from './failed-files.ts';
 import { recordInHistory } from './history.ts';
 import { failureNotice, type Results } from './results.ts';
+import { shareProcesses } from './shared-processes.ts';
 import { ROOT } from './stages.ts';
 
 const TEST_ENV = {
@@ -35,7 +39,7 @@ export type RunOptions = {
   readonly env?: NodeJS.ProcessEnv;
 };
 
-/** Starts the files in the given order, and resolves with whether all passed. */
+/** Starts the longest files first, and resolves with whether all passed. */
 export async function runFiles(
   files: readonly string[],
   { concurrency, isRandom = false, isBackground = false, isVerbose = false, env = {} }: RunOptions,
@@ -45,8 +49,9 @@ export async function runFiles(
   if (files.length === 0) return true;
   let hasPassed = true;
   const wholeEnv = { ...process.env, ...TEST_ENV, ...env };
+  using scripts = mkdtempDisposableSync(join(tmpdir(), 'skein-tests-'));
   const events = run({
-    files,
+    files: shareProcesses(files, scripts.path),
     cwd: ROOT,
     concurrency,
     execArgv: [

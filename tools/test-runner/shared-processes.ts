@@ -1,8 +1,9 @@
-/** Most unit tests take less time than loading their modules, so the files of a component share a process. */
+/** Loading and compiling the modules takes longer than most unit tests and many simulations, so the files of a component share a process. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { ROOT } from './stages.ts';
+import { ROOT, stageOf } from './stages.ts';
+import { medianSeconds } from './times.ts';
 
 /** A file that reads or changes the state of its process, such as variables, memory or timers, gets its own. */
 const USES_PROCESS = /\b(?:process|performance|mock)\.\w|\b(?:globalThis|virtualTime)\b/;
@@ -13,8 +14,10 @@ const SUFFIX = '.shared.mjs';
 export const isSharedScript = (path: string): boolean => path.endsWith(SUFFIX);
 
 function groupOf(file: string): string {
+  const stage = stageOf(file);
   const canShare =
-    file.startsWith('src/') && !USES_PROCESS.test(readFileSync(join(ROOT, file), 'utf8'));
+    (stage === 'sim' || (stage === 'unit' && file.startsWith('src/'))) &&
+    !USES_PROCESS.test(readFileSync(join(ROOT, file), 'utf8'));
   return canShare ? dirname(file).split('/').slice(0, 3).join('-') : file;
 }
 
@@ -24,10 +27,16 @@ function testOf(file: string): string {
   return `test(${name}, () => test.suite(${name}, () => import(${url})));\n`;
 }
 
-/** Writes a script for each group of files to `directory`. Returns what to run, with the largest groups first. */
+const secondsOf = (group: readonly string[]): number =>
+  group.reduce((sum, file) => sum + medianSeconds(file), 0);
+
+/**
+ * Writes a script for each group of files to `directory`, and returns what to run. The longest comes first, so that it
+ * does not run by itself at the end.
+ */
 export function shareProcesses(files: readonly string[], directory: string): string[] {
   return [...Map.groupBy(files, groupOf)]
-    .toSorted(([, a], [, b]) => b.length - a.length)
+    .toSorted(([, a], [, b]) => secondsOf(b) - secondsOf(a))
     .flatMap(([name, group]) => {
       if (group.length === 1) return group;
       const script = join(directory, name + SUFFIX);

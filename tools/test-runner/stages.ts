@@ -3,7 +3,7 @@ import { globSync, readFileSync } from 'node:fs';
 import { relative, resolve } from 'node:path';
 import { isClientTest } from './client-files.ts';
 import { isRequested, LONG_FILES } from './long-files.ts';
-import { SLOW_FILES } from './slow-files.ts';
+import { isSlow } from './times.ts';
 
 export const ROOT: string = resolve(import.meta.dirname, '../..');
 
@@ -85,8 +85,10 @@ export function planOf(args: readonly string[], files: readonly string[], cwd = 
   }
   const paths = args.filter((word) => !SELECTIONS.has(word) && !isStage(word));
   const named = new Set(paths.flatMap((path) => filesAt(path, files, cwd)));
-  const isWanted = (file: string): boolean =>
-    isCi ? !LONG_FILES.has(file) || isRequested(file) : args.length > 0 || !SLOW_FILES.has(file);
+  const isWanted = (file: string): boolean => {
+    if (args.length === 0 && stageOf(file) === 'unit' && isSlow(file)) return false;
+    return !(isCi || args.length === 0) || !LONG_FILES.has(file) || isRequested(file);
+  };
   return STAGES.flatMap((stage) => {
     const own = (
       stage === 'docker-20.10' ? ON_OLD_DOCKER : files.filter((f) => stageOf(f) === stage)
