@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { after, test } from 'node:test';
 import { ROOT } from '../tools/test-runner/stages.ts';
+import { longTest } from './support/long.ts';
 
 /** Passes only if its hooks run around its own tests, and no others. */
 const SHARES = `
@@ -123,38 +124,44 @@ test('a file that fails to load fails the run', () => {
   assert.match(stdout, /Error: on load[^]*Failed:\n {2}crashes\/a.test.ts\n/);
 });
 
-test("a passing run prints Node's counts and the seed, and its tests only with --verbose", () => {
-  for (const flags of [[], ['--ci']]) {
-    const { status, stdout } = npmTest([...flags, 'prints/passes.test.ts']);
-    assert.equal(status, 0, stdout);
-    assert.match(stdout, /^ℹ tests 1\n.*\nℹ pass 1\nℹ fail 0\n.*\nℹ skipped 0\n[^]*^Seed: 1$/m);
-    assert.doesNotMatch(stdout, /unremarkable/);
-  }
-  assert.match(npmTest(['--verbose', 'prints/passes.test.ts']).stdout, /✔ unremarkable/);
-});
+longTest(
+  "a passing run prints Node's counts and the seed, and its tests only with --verbose",
+  () => {
+    for (const flags of [[], ['--ci']]) {
+      const { status, stdout } = npmTest([...flags, 'prints/passes.test.ts']);
+      assert.equal(status, 0, stdout);
+      assert.match(stdout, /^ℹ tests 1\n.*\nℹ pass 1\nℹ fail 0\n.*\nℹ skipped 0\n[^]*^Seed: 1$/m);
+      assert.doesNotMatch(stdout, /unremarkable/);
+    }
+    assert.match(npmTest(['--verbose', 'prints/passes.test.ts']).stdout, /✔ unremarkable/);
+  },
+);
 
-test('only a file that fails or is killed is reported in full, also in a shared process', () => {
-  for (const [folder, texts] of [
-    ['prints', ['test at prints/fails.test.ts:3:1', 'last words', '✖ prints/killed.test.ts']],
-    ['src/prints', ['test at src/prints/b.test.ts:3:1']],
-  ] as const) {
-    const { status, stdout } = npmTest([folder]);
-    assert.equal(status, 1);
-    for (const text of [
-      ...texts,
-      '✔ earlier',
-      '✔ later',
-      'to stdout',
-      'to stderr',
-      'ℹ seed 42',
-      'Error: a bug',
-    ])
-      assert.ok(stdout.includes(text), `no "${text}" in:\n${stdout}`);
-    assert.doesNotMatch(stdout, /unremarkable/);
-  }
-});
+longTest(
+  'only a file that fails or is killed is reported in full, also in a shared process',
+  () => {
+    for (const [folder, texts] of [
+      ['prints', ['test at prints/fails.test.ts:3:1', 'last words', '✖ prints/killed.test.ts']],
+      ['src/prints', ['test at src/prints/b.test.ts:3:1']],
+    ] as const) {
+      const { status, stdout } = npmTest([folder]);
+      assert.equal(status, 1);
+      for (const text of [
+        ...texts,
+        '✔ earlier',
+        '✔ later',
+        'to stdout',
+        'to stderr',
+        'ℹ seed 42',
+        'Error: a bug',
+      ])
+        assert.ok(stdout.includes(text), `no "${text}" in:\n${stdout}`);
+      assert.doesNotMatch(stdout, /unremarkable/);
+    }
+  },
+);
 
-test('progress counts files, also those of a shared process, and names a running one', () => {
+longTest('progress counts files, also those of a shared process, and names a running one', () => {
   const fast = 'const every = setInterval; globalThis.setInterval = (call) => every(call, 1);';
   const { stdout } = spawnSync(
     process.execPath,
@@ -185,7 +192,7 @@ test('the output of a linter is printed only if it fails', (t) => {
   assert.deepEqual(stdout.match(/^\w+ (?:out|err)$/gm)?.toSorted(), ['oxlint err', 'oxlint out']);
 });
 
-test("a component's files share a process, unless they use its state", () => {
+longTest("a component's files share a process, unless they use its state", () => {
   const { status, stdout } = npmTest(['src/shares', '--verbose']);
   assert.equal(status, 0, stdout);
   const [first, ...others] = stdout.match(/(?<=✔ shared in )\d+/g) ?? [];
@@ -208,24 +215,27 @@ test('a simulation that fails in the background fails the run', () => {
   assert.match(stdout, /a bug[^]*Failed:\n {2}test\/sim\/a.test.ts\n/);
 });
 
-test('an error is printed before the report of its test', () => {
+longTest('an error is printed before the report of its test', () => {
   const { stdout } = npmTest(['sim']);
   assert.match(stdout, /Failure in test\/sim\/a.test.ts: a seed\n {2}Error: a bug\n[^]*✖ a seed/);
 });
 
-test('only --keep-going runs the stages after a failure, and the summary has the errors of all', () => {
-  const stopped = npmTest(['crashes', 'sim']);
-  assert.equal(stopped.status, 1);
-  assert.doesNotMatch(stopped.stdout, /== sim/);
-  const { status, stdout } = npmTest(['--keep-going', '--verbose', 'crashes', 'sim', 'e2e']);
-  assert.equal(status, 1);
-  assert.match(stdout, /✔ a cluster/);
-  assert.match(stdout, /First errors:\n.*crashes\/a.test.ts\n.*\n {2}a seed\n {4}a bug\n/);
-  assert.match(stdout, /Failed:\n {2}crashes\/a.test.ts\n {2}test\/sim\/a.test.ts\n/);
-  assert.equal(npmTest(['--keep-going', 'e2e']).status, 0);
-});
+longTest(
+  'only --keep-going runs the stages after a failure, and the summary has the errors of all',
+  () => {
+    const stopped = npmTest(['crashes', 'sim']);
+    assert.equal(stopped.status, 1);
+    assert.doesNotMatch(stopped.stdout, /== sim/);
+    const { status, stdout } = npmTest(['--keep-going', '--verbose', 'crashes', 'sim', 'e2e']);
+    assert.equal(status, 1);
+    assert.match(stdout, /✔ a cluster/);
+    assert.match(stdout, /First errors:\n.*crashes\/a.test.ts\n.*\n {2}a seed\n {4}a bug\n/);
+    assert.match(stdout, /Failed:\n {2}crashes\/a.test.ts\n {2}test\/sim\/a.test.ts\n/);
+    assert.equal(npmTest(['--keep-going', 'e2e']).status, 0);
+  },
+);
 
-test('the seed is fixed, unless a flag selects another', () => {
+longTest('the seed is fixed, unless a flag selects another', () => {
   const seedOf = (...flags: string[]) =>
     /^Seed: (\d+)$/m.exec(npmTest(['skips', ...flags]).stdout)?.[1];
   assert.deepEqual([seedOf(), seedOf('--seed', '7')], ['1', '7']);
@@ -233,7 +243,7 @@ test('the seed is fixed, unless a flag selects another', () => {
   assert.equal(npmTest(['skips', '--seed', 'x']).status, 2);
 });
 
-test("the history has each file's result, time and load", () => {
+longTest("the history has each file's result, time and load", () => {
   rmSync(join(root, 'test-results'), { recursive: true, force: true });
   npmTest(['crashes', 'src/fails', 'src/shares/c.test.ts']);
   const lines = readFileSync(join(root, 'test-results/history.jsonl'), 'utf8').trim().split('\n');
@@ -275,13 +285,13 @@ test('test-times records the median of passing runs, and the longest file then s
   assert.match(stdout, /✔ unremarkable[^]*✔ a /);
 });
 
-test('a file that passes and fails on one commit is listed with its rate', (t) => {
+longTest('a file that passes and fails on one commit is listed with its rate', (t) => {
   t.after(() => rmSync(join(root, 'test-results'), { recursive: true }));
   assert.doesNotMatch(npmTest(['chance'], '', { FAILS: '1' }).stdout, /by chance/);
   assert.match(npmTest(['chance']).stdout, /by chance.*\n {2}chance\/a.test.ts: 1 of 2 runs/);
 });
 
-test("--changed runs the tests of a branch's commits and of its new files", (t) => {
+longTest("--changed runs the tests of a branch's commits and of its new files", (t) => {
   git('switch', '-qc', 'branch');
   t.after(() => git('switch', '-q', 'main'));
   writeFileSync(join(root, 'src/shares/committed.ts'), '');
@@ -294,7 +304,7 @@ test("--changed runs the tests of a branch's commits and of its new files", (t) 
   assert.doesNotMatch(stdout, /a cluster|a seed/);
 });
 
-test("a release's run allows the skips of programs that are not pinned", () => {
+longTest("a release's run allows the skips of programs that are not pinned", () => {
   assert.equal(npmTest(['skips'], 'true').status, 1);
   assert.equal(npmTest(['skips'], 'true', { SKEIN_TEST_PINNED: '1' }).status, 0);
 });
