@@ -68,7 +68,8 @@ class Trial {
     { description, withinMs }: Moment,
     waitLimitMs = TIMEOUT_MS,
   ): Promise<boolean> {
-    const came = description === undefined || (await daemon.description(description, waitLimitMs));
+    const came =
+      description === undefined || (await daemon.description(description, waitLimitMs, 1));
     await sleep(this.random.below(withinMs + 1));
     await daemon.kill();
     return came;

@@ -150,8 +150,10 @@ export class Daemon {
   /**
    * Resolves as soon as the process has written a text, which it had not when this was called; false
    * when it ended, or `timeoutMs` went by, before.
+   *
+   * @param pauseMs between two reads of the log
    */
-  async description(text: string, timeoutMs: number): Promise<boolean> {
+  async description(text: string, timeoutMs: number, pauseMs = 25): Promise<boolean> {
     const { logFile } = this.#options;
     const from = statSync(logFile, { throwIfNoEntry: false })?.size ?? 0;
     const giveUpMs = performance.now() + timeoutMs;
@@ -159,7 +161,7 @@ export class Daemon {
     while (this.isRunning && performance.now() < giveUpMs) {
       printed += textFrom(logFile, from + Buffer.byteLength(printed));
       if (printed.includes(text)) return true;
-      await sleep(1);
+      await sleep(pauseMs);
     }
     return false;
   }

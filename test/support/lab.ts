@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { realEnv } from '../../src/main/env.ts';
 import { silentLog } from '../../src/main/log.ts';
-import { Node } from '../../src/main/runtime/node/node.ts';
+import type { Node } from '../../src/main/runtime/node/node.ts';
 import { NodeSpecAvailability } from '../../src/shared/wire/gen/specs.ts';
 import { NodeRole } from '../../src/shared/wire/gen/types.ts';
 import { Daemon } from './daemon.ts';
@@ -151,6 +151,8 @@ export class Lab implements Disposable {
 
   /** The same manager in this process, for what no RPC can do. It must be stopped by `stop`. */
   async managerHere(): Promise<Node> {
+    // It has most of Skein's modules, which few tests need in their own process.
+    const { Node } = await import('../../src/main/runtime/node/node.ts');
     return await Node.start({
       stateDir: this.folder('manager'),
       hostname: '',

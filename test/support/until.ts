@@ -6,6 +6,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 const PAUSE_MS = { min: 50, max: 500 } as const;
 /** In a long wait, costly attempts take only a quarter of the time. */
 const SLOWER = { afterAttempts: 8, aboveMs: 100, factor: 3 } as const;
+/** A long wait also pauses for a share of the time that has passed: each attempt costs a node CPU time too. */
+const BACKOFF = { share: 0.1, maxMs: 250 } as const;
 
 const SCHEDSTAT = '/proc/thread-self/schedstat';
 
@@ -27,6 +29,7 @@ export async function until<T>(
   ask: () => Promise<T | undefined | false> | T | undefined | false,
 ): Promise<T> {
   const deadline = ownTimeMs() + timeoutMs;
+  const firstMs = performance.now();
   let cause: unknown;
   for (let attempts = 1; ownTimeMs() < deadline; attempts += 1) {
     const startMs = performance.now();
@@ -39,7 +42,8 @@ export async function until<T>(
     }
     const pauseMs = Math.min(Math.max(performance.now() - startMs, PAUSE_MS.min), PAUSE_MS.max);
     const isSlower = attempts > SLOWER.afterAttempts && pauseMs > SLOWER.aboveMs;
-    await sleep(isSlower ? SLOWER.factor * pauseMs : pauseMs);
+    const backoffMs = Math.min(BACKOFF.share * (startMs - firstMs), BACKOFF.maxMs);
+    await sleep(Math.max(isSlower ? SLOWER.factor * pauseMs : pauseMs, backoffMs));
   }
   throw new Error(`not in time (${timeoutMs} ms): ${what}`, { cause });
 }
