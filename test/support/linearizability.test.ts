@@ -16,8 +16,8 @@ const REMOVE: Step = { kind: 'remove' };
 for (const [fine, name, operations] of [
   [true, 'nothing happened', []],
   [true, 'a read after a write sees it', [op(1, 2, create('a')), op(3, 4, read('a'))]],
-  [true, 'a read beside a write sees either', [op(1, 5, create('a')), op(2, 3, read(null))]],
-  [true, 'a read beside a write sees either', [op(1, 5, create('a')), op(2, 3, read('a'))]],
+  [true, 'a read beside a write sees the old value', [op(1, 5, create('a')), op(2, 3, read(null))]],
+  [true, 'a read beside a write sees the new value', [op(1, 5, create('a')), op(2, 3, read('a'))]],
   [false, 'a stale read', [op(1, 2, create('a')), op(3, 4, read(null))]],
   [
     false,
