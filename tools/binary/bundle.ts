@@ -3,12 +3,11 @@
  * of every script that it loads in memory, so each script has only the code that it can run.
  */
 import assert from 'node:assert/strict';
-import { globSync } from 'node:fs';
-import { readFile } from 'node:fs/promises';
+import { globSync, readFileSync } from 'node:fs';
 import { basename, dirname, join, relative, resolve } from 'node:path';
 import { build, type BuildOptions, type Metafile, type Plugin } from 'esbuild';
 import { FREQUENT } from './carrier.ts';
-import { lateImports, lateImportsOfOclif } from './late-imports.ts';
+import { lateImports, lateImportsOfOclif, lateModule } from './late-imports.ts';
 import { LIBRARIES, libraries } from './libraries.ts';
 import { standIns } from './stand-ins.ts';
 import { commitDefinitions } from './commit.ts';
@@ -19,25 +18,28 @@ const ROOT = join(import.meta.dirname, '..', '..');
 const SEEMING_ROOT = '/$skein';
 
 /** A source that has an address of its own, as if it were compiled below the seeming root. */
-async function withAddress(path: string): Promise<string> {
+function withAddress(path: string): string {
   const filename = join(SEEMING_ROOT, relative(ROOT, path)).replace(/ts$/, 'js');
   const meta = { url: `file://${filename}`, filename, dirname: join(filename, '..') };
-  const text = await readFile(path, 'utf8');
+  const text = readFileSync(path, 'utf8');
   return text.replaceAll(/\bimport\.meta\.(url|filename|dirname)\b/g, (_, name) =>
     JSON.stringify(Reflect.get(meta, name)),
   );
 }
 
+/** Most modules are in several scripts, and are converted once. */
+const lateModules = new Map<string, Promise<string>>();
+
+const readLate = (path: string): Promise<string> =>
+  lateModules.getOrInsertComputed(path, () => lateModule(path, withAddress(join(ROOT, path))));
+
 const addresses: Plugin = {
   name: 'addresses',
   setup(steps) {
-    steps.onLoad(
-      { filter: /\/(?:src\/.*|node_modules\/lmdb\/[^/]+)\.[jt]s$/ },
-      async ({ path }) => ({
-        contents: await withAddress(path),
-        loader: path.endsWith('.ts') ? 'ts' : 'js',
-      }),
-    );
+    steps.onLoad({ filter: /\/(?:src\/.*|node_modules\/lmdb\/[^/]+)\.[jt]s$/ }, ({ path }) => ({
+      contents: withAddress(path),
+      loader: path.endsWith('.ts') ? 'ts' : 'js',
+    }));
   },
 };
 
@@ -47,6 +49,9 @@ const require = (id) => {
   const name = /\\/workers\\/(\\w+)\\/entry\\.js$/.exec(id)?.[1];
   return name === undefined ? builtIn(id) : carrier.load('thread-' + name);
 };`;
+
+// With Go's default of 100, esbuild's process spends much of its time collecting garbage.
+process.env['GOGC'] ??= '400';
 
 const COMMON: BuildOptions = {
   bundle: true,
@@ -152,7 +157,7 @@ function bundleCommands(
 
 /** The scripts of frequent commands, by name. */
 export async function bundleFrequent(): Promise<Scripts> {
-  const sources = lateImports({ root: ROOT, read: withAddress, isLeftOut: () => false });
+  const sources = lateImports({ root: ROOT, read: readLate, isLeftOut: () => false });
   const scripts = Object.entries(FREQUENT).map(async ([name, commands]) => {
     const inlined = name === 'stacks' ? ['yaml'] : [];
     const plugins = [standIns, libraries(inlined), lateImportsOfOclif, sources];
@@ -209,7 +214,7 @@ export async function bundleAll(): Promise<Scripts> {
   const define = { ...COMMON.define, SCRIPTS: JSON.stringify(Object.fromEntries(scriptOfCommand)) };
   const sources = lateImports({
     root: ROOT,
-    read: withAddress,
+    read: readLate,
     // Of every command its words and flags are there, for help.
     isLeftOut: (module, by) => by !== COMMANDS && needsNode(inputs, module),
   });

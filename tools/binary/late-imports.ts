@@ -46,8 +46,16 @@ function withLateServices(text: string): string {
   return late;
 }
 
+/** One of Skein's own sources as CommonJS with late imports. `path` is from the project's root. */
+export async function lateModule(path: string, text: string): Promise<string> {
+  const options = { loader: 'ts', format: 'cjs', platform: 'node', target: 'node26' } as const;
+  const { code } = await transform(path === SERVICE_TABLE ? withLateServices(text) : text, options);
+  return withLateImports(withLiteralExports(code));
+}
+
 export type Sources = {
   readonly root: string;
+  /** The result of `lateModule` for a path from the root. */
   readonly read: (path: string) => Promise<string>;
   /** Whether a module that another one imports by `import()` is not to be in the bundle; both by their paths from the root. */
   readonly isLeftOut: (module: string, by: string) => boolean;
@@ -72,14 +80,10 @@ export const lateImports = ({ root, read, isLeftOut }: Sources): Plugin => ({
       const isHere = kind !== 'dynamic-import' || !isLeftOut(module, importer);
       return { path: module, namespace: isHere ? 'late' : 'left-out' };
     });
-    steps.onLoad({ filter: /./, namespace: 'late' }, async ({ path }) => {
-      const options = { loader: 'ts', format: 'cjs', platform: 'node', target: 'node26' } as const;
-      const text = await read(join(root, path));
-      const source = path === SERVICE_TABLE ? withLateServices(text) : text;
-      const { code } = await transform(source, options);
-      const contents = withLateImports(withLiteralExports(code));
-      return { contents, resolveDir: join(root, path, '..') };
-    });
+    steps.onLoad({ filter: /./, namespace: 'late' }, async ({ path }) => ({
+      contents: await read(path),
+      resolveDir: join(root, path, '..'),
+    }));
     steps.onLoad({ filter: /./, namespace: 'left-out' }, ({ path }) => ({
       contents: `throw new Error('${path} is not here');`,
     }));

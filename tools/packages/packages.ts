@@ -58,7 +58,12 @@ const manualIn = (directory: string): Files =>
     manualFiles().map((path) => [join(directory, path), { from: join(ROOT, path) }]),
   );
 
-async function archive(out: string, name: string, common: Files): Promise<void> {
+/** Levels of compression. The tests' packages are used once, on the machine that builds them. */
+type Levels = { readonly gzip: number; readonly zstd: number };
+const RELEASE: Levels = { gzip: 6, zstd: 9 };
+export const QUICK: Levels = { gzip: 1, zstd: 1 };
+
+async function archive(out: string, name: string, common: Files, level: number): Promise<void> {
   lay(join(out, name), {
     ...common,
     ...manualIn('.'),
@@ -71,13 +76,13 @@ async function archive(out: string, name: string, common: Files): Promise<void> 
     'systemd/skein-manager.service': packaged('systemd/skein-manager.service'),
     'systemd/skein-worker.service': packaged('systemd/skein-worker.service'),
   });
-  await writeTarball(join(out, `${name}.tar.gz`), out, name);
+  await writeTarball(join(out, `${name}.tar.gz`), out, name, { level });
   rmSync(join(out, name), { recursive: true });
 }
 
 export const hasDpkg = (): boolean => spawnSync('dpkg-deb', ['--version']).status === 0;
 
-function debianPackage(out: string, arch: string, common: Files): void {
+function debianPackage(out: string, arch: string, common: Files, level: number): void {
   const folder = join(out, 'debian');
   const { skein, LICENSE, 'LICENSES-OTHERS': others } = common;
   assert(skein !== undefined && LICENSE !== undefined && others !== undefined);
@@ -122,7 +127,7 @@ function debianPackage(out: string, arch: string, common: Files): void {
     '/etc/default/skein-manager\n/etc/default/skein-worker\n/etc/needrestart/conf.d/skein.conf\n',
   );
   const file = debName(arch);
-  run('dpkg-deb', '--root-owner-group', '-Zzstd', '-z9', '--build', folder, join(out, file));
+  run('dpkg-deb', '--root-owner-group', '-Zzstd', `-z${level}`, '--build', folder, join(out, file));
   rmSync(folder, { recursive: true });
 }
 
@@ -138,7 +143,7 @@ function writeChecksums(out: string): void {
   writeFileSync(join(out, CHECKSUMS), lines.join(''));
 }
 
-export async function buildPackages(out: string, arch: string): Promise<void> {
+export async function buildPackages(out: string, arch: string, levels = RELEASE): Promise<void> {
   const { path, inputs, compiled } = await buildBinary(arch);
   mkdirSync(out, { recursive: true });
   const licences = join(out, 'LICENSES-OTHERS');
@@ -148,8 +153,8 @@ export async function buildPackages(out: string, arch: string): Promise<void> {
     LICENSE: { from: join(ROOT, 'LICENSE') },
     'LICENSES-OTHERS': { from: licences },
   } as const;
-  await archive(out, basename(archiveName(arch), '.tar.gz'), common);
-  if (hasDpkg()) debianPackage(out, arch, common);
+  await archive(out, basename(archiveName(arch), '.tar.gz'), common, levels.gzip);
+  if (hasDpkg()) debianPackage(out, arch, common, levels.zstd);
   else
     process.stderr.write(
       `Skipping ${debName(arch)}, which needs dpkg-deb. Servers are set up from the archive.\n`,

@@ -2,11 +2,16 @@
 import { createWriteStream, readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
-import { createGzip } from 'node:zlib';
+import { createGzip, type ZlibOptions } from 'node:zlib';
 import tar from 'tar-stream';
 
 /** Packs the directory `top` in `parent`. The entries are sorted by name, and belong to root. */
-export async function writeTarball(file: string, parent: string, top: string): Promise<void> {
+export async function writeTarball(
+  file: string,
+  parent: string,
+  top: string,
+  gzip: ZlibOptions = {},
+): Promise<void> {
   const pack = tar.pack();
   const add = (name: string): void => {
     const path = join(parent, name);
@@ -19,5 +24,5 @@ export async function writeTarball(file: string, parent: string, top: string): P
   };
   add(top);
   pack.finalize();
-  await pipeline(pack, createGzip(), createWriteStream(file));
+  await pipeline(pack, createGzip(gzip), createWriteStream(file));
 }

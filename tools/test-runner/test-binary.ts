@@ -8,7 +8,8 @@ import { ROOT } from './stages.ts';
 /** Resolves with the path of a copy that lasts until this process exits, or undefined if the build fails. */
 export async function buildTestBinary(): Promise<string | undefined> {
   const hasDpkg = spawnSync('dpkg-deb', ['--version']).status === 0;
-  const child = spawn(process.execPath, [`tools/${hasDpkg ? 'packages' : 'binary'}/build.ts`], {
+  const args = hasDpkg ? ['tools/packages/build.ts', '--quick'] : ['tools/binary/build.ts'];
+  const child = spawn(process.execPath, args, {
     stdio: 'inherit',
     cwd: ROOT,
   });
