@@ -4,19 +4,37 @@ import { dirname, join } from 'node:path';
 import { testsOfAreas } from './areas.ts';
 import { ROOT, stageOf } from './stages.ts';
 
-/** The paths, and the code outside the product that imports them, directly or through other such code. */
-function withImporters(paths: readonly string[]): ReadonlySet<string> {
-  const patterns = ['{test,bench,tools}/**/*.ts', 'src/**/testing/**/*.ts', 'src/**/*.test.ts'];
+const IMPORT = /(?:^(?:import|export) (?!type )[^;'=]*|\bimport\(\s*)'(\.[^']+)'/gm;
+
+/** For each file, the files among `patterns` that import it or start it as a thread. */
+export function importersAmong(patterns: readonly string[]): ReadonlyMap<string, string[]> {
   const importers = new Map<string, string[]>();
   for (const file of globSync(patterns, { cwd: ROOT })) {
     const text = readFileSync(join(ROOT, file), 'utf8');
-    for (const [, target = ''] of text.matchAll(/^(?:import|export) (?!type )[^;'=]*'(\.[^']+)'/gm))
+    for (const [, target = ''] of text.matchAll(IMPORT))
       importers.getOrInsert(join(dirname(file), target), []).push(file);
+    for (const [, pool] of text.matchAll(/\bworkerEntry\('(\w+)'/g))
+      importers.getOrInsert(`src/workers/${pool}/entry.ts`, []).push(file);
   }
-  const reached = new Set(paths);
-  for (const path of reached) for (const file of importers.get(path) ?? []) reached.add(file);
-  return reached;
+  return importers;
 }
+
+/** The paths and the files that import them, each with the length of its shortest chain of imports. */
+export function importDistances(
+  paths: readonly string[],
+  importers: ReadonlyMap<string, readonly string[]>,
+): ReadonlyMap<string, number> {
+  const distances = new Map(paths.map((path) => [path, 0]));
+  for (const [path, distance] of distances)
+    for (const file of importers.get(path) ?? []) distances.getOrInsert(file, distance + 1);
+  return distances;
+}
+
+const OUTSIDE_PRODUCT = [
+  '{test,bench,tools}/**/*.ts',
+  'src/**/testing/**/*.ts',
+  'src/**/*.test.ts',
+];
 
 /** The nearest folder around a file of the source that has tests of its own. */
 function testedFolderOf(path: string, tests: readonly string[]): string {
@@ -36,7 +54,8 @@ export function testsOfChanges(paths: readonly string[], tests: readonly string[
   const code = paths.filter(affectsClusters);
   const sources = code.filter((path) => path.startsWith('src/'));
   const folders = new Set(sources.map((path) => testedFolderOf(path, tests)));
-  const selected = withImporters(paths).union(new Set(testsOfAreas(code, tests)));
+  const importers = importDistances(paths, importersAmong(OUTSIDE_PRODUCT));
+  const selected = new Set(testsOfAreas(code, tests)).union(importers);
   return tests.filter(
     (test) => selected.has(test) || folders.has(dirname(test)) || isGeneral(test),
   );
