@@ -4,12 +4,15 @@ import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { RUNS_LONG } from '../../../test/support/long.ts';
+import { linkFile } from '../../shared/host/docker/file-volumes.ts';
 import { readMarker } from '../../shared/host/docker/volume-files.ts';
 import { isSubvolume } from '../../shared/host/pool/btrfs.ts';
+import { fileVolumeName } from '../../shared/model/data/file-volumes.ts';
 import type { VolumePlace } from '../../shared/model/data/pool.ts';
 import { TASK_ID_LABEL } from '../../shared/model/names.ts';
 import { Directory, discard } from './directories.ts';
 import type { VolumeEngine } from './engine.ts';
+import { ownData } from './own-data.ts';
 import { setAside, swap } from './swap.ts';
 import { FakeEngine, whyNoDisk } from './testing/fake-engine.ts';
 
@@ -116,4 +119,18 @@ test('a former home keeps neither a container that never started nor its empty v
   await setAside(engine, { name: 'data', recordId: 'rec', epoch: 2, directory: 'old' }, t.signal);
   assert.deepEqual([engine.names, engine.unstarted.size], [['data.skein-old'], 0]);
   assert.equal(await contentOf(engine, 'data.skein-old'), 'old in docker');
+});
+
+test("[DOC159] a single file's volume is created when it is needed, and is set aside with the file", async (t) => {
+  using engine = await FakeEngine.start();
+  const home = { engine, markersDir: undefined };
+  const ref = { name: fileVolumeName('shop', './file'), recordId: 'rec', epoch: 1 };
+  await assert.rejects(ownData(home, { ...ref, name: 'shop_data' }), /shop_data is missing/);
+  const { path, labels } = await ownData(home, ref);
+  assert.deepEqual(Object.values(labels), ['shop']);
+  assert.deepEqual(await readMarker(path), { record: 'rec', epoch: 1 });
+  for (const name of ['file', 'sent']) writeFileSync(join(engine.directory, name), 'live');
+  await linkFile(path, join(engine.directory, 'file'));
+  await setAside(engine, { ...ref, epoch: 2, directory: 'old' }, t.signal);
+  assert.equal(await contentOf(engine, `${ref.name}.skein-old`), 'live in docker');
 });

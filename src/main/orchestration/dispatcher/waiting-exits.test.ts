@@ -11,15 +11,24 @@ import {
   TRIED_ONCE,
 } from '../../../shared/model/services/default-restart.ts';
 import { successionLabels } from '../../../shared/model/services/succession.ts';
+import { stoppedSpec } from '../../../shared/model/stopped.ts';
 import { EXITED_WAITING_LABEL } from '../../../shared/model/tasks/task-cause.ts';
 import { timestampOf } from '../../../shared/model/time.ts';
 import { DOCKER_LABEL } from '../../../shared/stack/labels.ts';
 import { Service, Task } from '../../../shared/wire/gen/objects.ts';
+import { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import { RestartPolicyRestartCondition, TaskState } from '../../../shared/wire/gen/types.ts';
+import type { Init } from '../../../shared/wire/runtime.ts';
 import { Bench } from './testing/bench.ts';
 
-const { STARTING, RUNNING, FAILED } = TaskState;
+const { STARTING, RUNNING, COMPLETE, SHUTDOWN, FAILED } = TaskState;
 const LABELS = { [DEFAULTS_LABEL]: COMPOSE_DEFAULTS, [DOCKER_LABEL]: 'app' };
+const SUCCESSION = successionLabels({
+  ports: [5672],
+  httpPorts: [],
+  isAnywhere: false,
+  isRequired: false,
+});
 
 type Scene = {
   /** Of the broker's tasks. */
@@ -44,9 +53,7 @@ async function isExcused(scene: Scene): Promise<boolean> {
         scene.updated === name ? { startedAt: timestampOf(bench.clockMs + 1) } : undefined;
       tx.services.create(Service.create({ id: name, spec, specVersion: {}, updateStatus }));
     }
-    const labels = scene.hasListened
-      ? successionLabels({ ports: [5672], httpPorts: [], isAnywhere: false, isRequired: false })
-      : {};
+    const labels = scene.hasListened ? SUCCESSION : {};
     const task = {
       serviceId: 'broker',
       specVersion: {},
@@ -98,40 +105,77 @@ test('[MNG93] an exit counts as a crash unless the task may be waiting for anoth
   for (const scene of scenes) assert.ok(!(await isExcused(scene)), JSON.stringify(scene));
 });
 
+type Failure = {
+  readonly task?: Init<Task>;
+  /** The label of the service's current spec. */
+  readonly restart?: string;
+  readonly isOlderThanSession?: boolean;
+  /** A service that the task's own depends on, unless `isNeeded` is false. */
+  readonly db?: { spec?: Init<ServiceSpec>; task?: Init<Task>; isNeeded?: boolean };
+};
+
 /** Of a task on a Docker Engine node. */
-async function isFinal(
-  labels: Record<string, string>,
-  isOlderThanSession = false,
-): Promise<boolean> {
+async function isFinal(failure: Failure): Promise<boolean> {
+  const { restart = TRIED_ONCE, db } = failure;
   await using bench = await Bench.open();
-  const annotations = {
+  const labels = { ...LABELS, ...(db?.isNeeded !== false && needs('db')) };
+  const annotationsWith = (value: string) => ({
     name: 'worker',
-    labels: { ...LABELS, [RESTART_DEFAULT_LABEL]: TRIED_ONCE },
-  };
+    labels: { ...labels, [RESTART_DEFAULT_LABEL]: value },
+  });
   const task = { restart: { condition: RestartPolicyRestartCondition.ON_FAILURE } };
   const engine = { engineVersion: '28.0.0', plugins: [{ type: FACTS.runtime, name: 'docker' }] };
   const register = () =>
     bench.calls.open('n1', 'Session', { description: { hostname: 'n1', engine } }).next();
   let { sessionId } = await register();
-  await bench.write((tx) =>
-    tx.services.create(Service.create({ id: 'worker', spec: { annotations, task } })),
-  );
-  bench.clockMs += 10_000;
-  await bench.createTask('t', {
-    serviceId: 'worker',
-    serviceAnnotations: annotations,
-    annotations: { labels },
+  await bench.write((tx) => {
+    const spec = { annotations: annotationsWith(restart), task };
+    tx.services.create(Service.create({ id: 'worker', spec }));
+    if (db === undefined) return;
+    const annotations = { name: 'db', labels: { ...LABELS, ...db.spec?.annotations?.labels } };
+    tx.services.create(Service.create({ id: 'db', spec: { ...db.spec, annotations } }));
+    if (db.task) tx.tasks.create(Task.create({ id: 'd', serviceId: 'db', ...db.task }));
   });
+  // Long after the deploy.
+  bench.clockMs += 400_000;
+  const serviceAnnotations = annotationsWith(TRIED_ONCE);
+  await bench.createTask('t', { serviceId: 'worker', serviceAnnotations, ...failure.task });
   bench.clockMs += 10_000;
-  if (isOlderThanSession) ({ sessionId } = await register());
+  if (failure.isOlderThanSession) ({ sessionId } = await register());
   const updates = [{ taskId: 't', status: { state: FAILED, err: 'task: non-zero exit (255)' } }];
   await bench.calls.ask('n1', 'UpdateTaskStatus', { sessionId, updates });
   await bench.stop(true);
   return bench.store.view((view) => view.tasks.get('t')?.label(FINAL_FAILURE_LABEL)) !== undefined;
 }
 
-test('[MNG200] a failure is not final if the task has listened, or its Docker Engine may have restarted', async () => {
+test('[MNG200] a failure is not final if the task may be a server, or its Docker Engine may have restarted', async () => {
   assert.equal(await isFinal({}), true);
-  assert.equal(await isFinal({ [LISTENED_LABEL]: 'true' }), false);
-  assert.equal(await isFinal({}, true), false);
+  const failures: Failure[] = [
+    { task: { annotations: { labels: { [LISTENED_LABEL]: 'true' } } } },
+    { task: { annotations: { labels: SUCCESSION } } },
+    { task: { serviceAnnotations: { labels: { [RESTART_DEFAULT_LABEL]: 'true' } } } },
+    { restart: 'true' },
+    { isOlderThanSession: true },
+  ];
+  for (const each of failures) assert.equal(await isFinal(each), false, JSON.stringify(each));
+});
+
+test('[MNG200] a failure is not final while a dependency is away and will return', async () => {
+  const taskIn = (state: TaskState, desiredState: TaskState = RUNNING) => ({
+    task: { desiredState, status: { state } },
+  });
+  const stopped = stoppedSpec(ServiceSpec.create({ mode: { case: 'global', value: {} } }));
+  const cases: [NonNullable<Failure['db']>, boolean][] = [
+    [taskIn(STARTING), false],
+    [taskIn(FAILED), false],
+    [taskIn(RUNNING, SHUTDOWN), false],
+    [{ spec: stopped }, false],
+    [taskIn(RUNNING), true],
+    [taskIn(COMPLETE), true],
+    [taskIn(FAILED, SHUTDOWN), true],
+    [{ ...taskIn(STARTING), isNeeded: false }, true],
+    [{ ...taskIn(STARTING), spec: { mode: { case: 'replicatedJob', value: {} } } }, true],
+  ];
+  for (const [db, expected] of cases)
+    assert.equal(await isFinal({ db }), expected, JSON.stringify(db));
 });

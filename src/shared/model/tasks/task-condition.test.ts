@@ -7,7 +7,7 @@ import { CAUSE_WORDS } from './task-cause.ts';
 import { isUp, taskCondition, trafficClass } from './task-condition.ts';
 
 const { PENDING, STARTING, RUNNING, COMPLETE, SHUTDOWN, FAILED, REMOVE } = TaskState;
-const { paused } = CAUSE_WORDS;
+const { paused, diskFull } = CAUSE_WORDS;
 const up = Node.create({ status: { state: NodeStatusState.READY } });
 const down = Node.create({ status: { state: NodeStatusState.DOWN } });
 const outage = { reason: 'connection refused', isLost: false };
@@ -20,6 +20,7 @@ test('a row and a whole task have the same condition and traffic class', () => {
     [STARTING, RUNNING, '', down, 'unknown', 'none', false],
     [RUNNING, RUNNING, '', up, 'serving', 'serving', true],
     [RUNNING, RUNNING, paused, up, 'impaired', 'paused', false],
+    [RUNNING, RUNNING, diskFull, up, 'impaired', 'paused', false],
     [RUNNING, RUNNING, '', down, 'unknown', 'serving', false],
     [RUNNING, RUNNING, '', engineDown, 'unknown', 'serving', false],
     [RUNNING, COMPLETE, '', up, 'serving', 'none', true],

@@ -5,8 +5,17 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { test, type TestContext } from 'node:test';
-import { fillWithFile, takeRestored } from '../../../shared/host/docker/file-volumes.ts';
-import { fingerprint, writersRecordOf } from '../../../shared/host/docker/written-files.ts';
+import {
+  fillWithFile,
+  linkedFileOf,
+  linkFile,
+  takeRestored,
+} from '../../../shared/host/docker/file-volumes.ts';
+import {
+  fingerprint,
+  pendingLogOf,
+  writersRecordOf,
+} from '../../../shared/host/docker/written-files.ts';
 import { fileVolumeName } from '../../../shared/model/data/file-volumes.ts';
 import { FileCaptures } from './file-captures.ts';
 import { UnpausedWriterError } from './pause.ts';
@@ -21,7 +30,7 @@ function open(t: TestContext) {
   fs.writeFileSync(join(dirname(path), 'sent'), fingerprint(new Uint8Array()));
   fs.writeFileSync(path, '');
   /** Resolves with the path of the file that a backup would read. */
-  async function capture(filePath = path): Promise<string> {
+  async function capture(filePath = path, paused?: readonly string[]): Promise<string> {
     const request = {
       purpose: 'backup',
       volumes: [{ name: NAME, recordId: 'r', epoch: 1, filePath }],
@@ -32,7 +41,7 @@ function open(t: TestContext) {
       maxPauseMs: undefined,
     } as const;
     const files = await FileCaptures.of(request, [{ path: dataPath, isPooled: false, labels: {} }]);
-    await files.copy(await files.paths());
+    await files.copy(paused ?? (await files.paths()));
     return join(files.replaceIn([dirname(dataPath)])[0] ?? '', '_data', 'app.db');
   }
   const addWriter = (id = fs.readFileSync('/proc/self/cgroup', 'utf8')): void =>
@@ -46,6 +55,10 @@ test('[DOC158] a backup has the file with its mode, or a restored one that no ta
   const { path, dataPath, capture } = open(t);
   await assert.rejects(capture(''), /app\.db has not reached this node yet/);
   await assert.rejects(capture(join(dirname(path), 'sent')), /has not reached/);
+  await assert.rejects(capture(join(dataPath, 'file')), /has not reached/);
+  await assert.rejects(capture(path, []), UnpausedWriterError);
+  fs.rmSync(path);
+  assert.deepEqual(fs.readdirSync(dirname(await capture())), []);
   fs.writeFileSync(path, 'ana');
   fs.chmodSync(path, 0o640);
   const copy = await capture();
@@ -67,6 +80,9 @@ for (const mode of ['wal', 'delete']) {
     addWriter('a container that has ended');
     await assert.rejects(capture(), UnpausedWriterError);
     addWriter();
+    fs.writeFileSync(pendingLogOf(path), '');
+    await assert.rejects(capture(), UnpausedWriterError);
+    fs.rmSync(pendingLogOf(path));
     using copy = new DatabaseSync(await capture());
     const counts = copy.prepare('SELECT count(*) AS rows, count(v) AS kept FROM t').get();
     assert.deepEqual({ ...counts }, { rows: 5, kept: 5 });
@@ -84,10 +100,12 @@ test('[DOC159] a restored file replaces the mounted one in place and once, and t
   };
   fs.writeFileSync(path, 'from a removed stack');
   addWriter();
+  fs.writeFileSync(pendingLogOf(path), '');
   await restore('ana');
   assert.deepEqual([textOf(path), fs.statSync(path).ino], ['ana', ino]);
   assert.deepEqual(replaced(), ['from a removed stack']);
-  assert.equal(fs.existsSync(writersRecordOf(path)), false);
+  assert.deepEqual([writersRecordOf(path), pendingLogOf(path)].filter(fs.existsSync), []);
+  assert.equal(await linkedFileOf(dataPath), path);
 
   fs.writeFileSync(path, 'ana, bo');
   await capture();
@@ -98,4 +116,25 @@ test('[DOC159] a restored file replaces the mounted one in place and once, and t
   assert.equal(textOf(join(dataPath, 'app.db')), 'ana, bo');
   await restore('ana');
   assert.deepEqual([textOf(path), replaced().length], ['ana', 1]);
+});
+
+test('[DOC159] setting a file aside replaces no restored file, and leaves no partial copy that passes for one', async (t) => {
+  const { path, dataPath } = open(t);
+  fs.writeFileSync(path, 'live');
+  await fillWithFile(NAME, dataPath);
+  await linkFile(dataPath, path);
+  await fillWithFile('shop_data', dataPath);
+  assert.deepEqual(fs.readdirSync(dataPath), []);
+
+  fs.writeFileSync(join(dataPath, '+draft'), 'li');
+  await takeRestored(dataPath, path);
+  await fillWithFile(NAME, dataPath);
+  assert.deepEqual(fs.readdirSync(dataPath), ['app.db']);
+  fs.writeFileSync(path, 'later');
+  await fillWithFile(NAME, dataPath);
+  assert.equal(textOf(join(dataPath, 'app.db')), 'live');
+
+  for (const each of [path, join(dataPath, 'app.db')]) fs.rmSync(each);
+  await fillWithFile(NAME, dataPath);
+  assert.deepEqual(fs.readdirSync(dataPath), []);
 });

@@ -41,11 +41,22 @@ import { BindMounts } from './bind-mounts.ts';
 import { fileVolumes } from './file-volumes.ts';
 import { stackPolicyName } from '../../../../shared/model/data/stack-policy.ts';
 import { STACK_LABEL } from '../../../../shared/model/stack-names.ts';
-import { StackCoverage, VolumeSettings } from '../../../../shared/wire/gen/volume_records.ts';
-import { listVolumes } from '../../../workloads/volumes/listing.ts';
+import {
+  StackCoverage,
+  VolumeSettings,
+  VolumeSnapshot,
+} from '../../../../shared/wire/gen/volume_records.ts';
+import { until } from '../../../../../test/support/until.ts';
+import { RestoreBackupRequest } from '../../../../shared/wire/gen/backups.ts';
+import { beginPlanned } from '../../../workloads/volumes/backups/restore.ts';
+import { bindingsOf, claimantOf, writtenNamesOf } from '../../../workloads/volumes/bindings.ts';
+import { listVolumes, reportedStatus } from '../../../workloads/volumes/listing.ts';
 import { filePathOf } from '../../../workloads/volumes/node-data/file-volumes.ts';
 import { updatePolicy, volumeRecords } from '../../../workloads/volumes/stored.ts';
-import { SetVolumeSettingsRequest } from '../../../../shared/wire/gen/volumes.ts';
+import {
+  NamedVolumeStatus,
+  SetVolumeSettingsRequest,
+} from '../../../../shared/wire/gen/volumes.ts';
 import { formerFiles } from '../../../workloads/volumes/node-data/former-files.ts';
 import { refuseIneffective } from '../../../workloads/volumes/stack-policies.ts';
 import { taskPinOf } from './task-pin.ts';
@@ -477,11 +488,28 @@ test('[BIND42] [BIND43] [BIND44] a written file gets a volume for its backups, a
   const first = await lab.deploy(specOf('web', [], USERS));
   await lab.start(first.id);
   const settings = VolumeSettings.create({ backup: { to: 'vault' }, copies: { count: 1 } });
-  const policy = { settings, coverage: StackCoverage.create() };
-  await store.update((tx) => updatePolicy(tx, stackPolicyName('shop'), policy, realEnv.newId));
-  await lab.cluster.turn();
-  assert.deepEqual(records(), []);
-  await lab.changeFile(first.id);
+  const protect = (...skippedPaths: string[]) => {
+    const policy = { settings, coverage: StackCoverage.create({ skippedPaths }) };
+    return store.update((tx) => updatePolicy(tx, stackPolicyName('shop'), policy, realEnv.newId));
+  };
+  const engine = { plugins: [{ type: FACTS.mounts, name: 'files' }] };
+  const addOlderNode = () => lab.cluster.node('old', { description: { hostname: 'old', engine } });
+  const obstacles = [
+    () => protect(),
+    () => protect('./users.json').then(() => lab.changeFile(first.id)),
+    () => addOlderNode().then(() => protect()),
+  ];
+  for (const obstacle of obstacles) {
+    await obstacle();
+    await lab.cluster.turn();
+    assert.deepEqual(
+      store.head((view) => volumeRecords.all(view)),
+      [],
+      String(obstacle),
+    );
+  }
+  await lab.down('old');
+  await protect('./other');
   await lab.cluster.until((view) => volumeRecords.all(view).length > 0);
   const { id, value } = records()[0]!;
   const listed = store.view((view) => listVolumes(view, () => undefined))[0]!;
@@ -489,10 +517,8 @@ test('[BIND42] [BIND43] [BIND44] a written file gets a volume for its backups, a
     [listed.hostname, listed.usedBy, listed.settings?.backup?.to, listed.settings?.copies],
     [first.outcome, ['web'], 'vault', undefined],
   );
-  assert.equal(
-    store.view((view) => filePathOf(view, value)),
-    '/state/f',
-  );
+  const pathToBackUp = () => store.view((view) => filePathOf(view, value));
+  assert.equal(pathToBackUp(), '/state/f');
   assert.equal(
     store.view((view) => guardedTask(view, view.tasks.get(first.id)!)),
     undefined,
@@ -500,12 +526,48 @@ test('[BIND42] [BIND43] [BIND44] a written file gets a volume for its backups, a
 
   const request = SetVolumeSettingsRequest.create({ name: value.name, settings });
   assert.throws(() => store.view((view) => refuseIneffective(view, request)), /no standby/);
+  store.view((view) => {
+    refuseIneffective(view, { ...request, name: 'shop_data' });
+    refuseIneffective(view, { ...request, settings: { ...settings, copies: undefined } });
+    const row = view.tasks.get(first.id)!;
+    assert.deepEqual(writtenNamesOf(view, row), [value.name]);
+    assert.deepEqual(
+      bindingsOf(view, claimantOf(row)).map(({ isAnonymous }) => isAnonymous),
+      [false],
+    );
+  });
+  assert.equal(
+    reportedStatus(listed, () => true, Infinity),
+    NamedVolumeStatus.READY,
+  );
+
+  await store.update((tx) => tx.nodes.remove('old'));
+  await addOlderNode();
+  const planned = [
+    RestoreBackupRequest.create({ recordId: id, backup: {} }),
+    VolumeSnapshot.create(),
+  ] as const;
+  await assert.rejects(
+    store.update((tx) => beginPlanned(tx, { env: realEnv }, [planned])),
+    /node old cannot restore a single file/,
+  );
+  await lab.down('old');
+
+  const restoreOn = async (nodeId: string): Promise<void> => {
+    const atMs = Date.now() + 1;
+    const at = timestampOf(atMs);
+    const restored = { home: { nodeId, hostname: nodeId }, rewinds: [{ at, to: at, epoch: 1 }] };
+    await store.update((tx) => volumeRecords.update(tx, id, { ...value, ...restored, epoch: 2 }));
+    await until('the restore is in the past', 60_000, () => Date.now() > atMs);
+  };
+  await restoreOn(first.outcome);
+  assert.equal(pathToBackUp(), '');
+  await lab.changeFile(first.id);
+  assert.equal(pathToBackUp(), '/state/f');
 
   await Promise.all([lab.end(first.id), lab.down(first.outcome)]);
   const nodeId = first.outcome === 'a' ? 'b' : 'a';
-  const at = timestampOf(Date.now() + 1);
-  const restored = { home: { nodeId, hostname: nodeId }, rewinds: [{ at, to: at, epoch: 1 }] };
-  await store.update((tx) => volumeRecords.update(tx, id, { ...value, ...restored, epoch: 2 }));
+  await restoreOn(nodeId);
   // The lost node's report comes again when it returns.
   await lab.changeFile(first.id);
   assert.equal((await lab.place('web')).outcome, nodeId);

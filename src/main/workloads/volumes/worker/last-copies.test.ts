@@ -25,5 +25,6 @@ test('[LEASE16] a stop waits for its last copy, and warns of no loss while its t
 test('[LEASE16] a stop continues with a warning if the copy is late or fails, or no leader responds', async () => {
   assert.match(await warningsOf('hostShutdown', [{ isPending: true }], 0), /not finished.* LOSS$/);
   assert.match(await warningsOf('hostShutdown', [{ error: 'no space' }]), /: no space.* LOSS$/);
+  assert.match(await warningsOf('hostShutdown', [{ error: 'no space', loss: '' }]), /: no space$/);
   assert.match(await warningsOf('restart', []), /^cannot ask the leader .* would lose all writes/);
 });
