@@ -11,6 +11,7 @@ import { UpdateConfigUpdateOrder } from '../../src/shared/wire/gen/types.ts';
 import type { Init } from '../../src/shared/wire/runtime.ts';
 import { ByteLoad, type Incident } from '../support/bytes/load.ts';
 import { Cluster, freePort, TIMEOUT_MS } from '../support/cluster.ts';
+import { RUNS_LONG } from '../support/long.ts';
 import { TEST_SEED } from '../support/seed.ts';
 import { Undo } from '../support/undo.ts';
 
@@ -18,7 +19,7 @@ const HOST = 'bytes.test';
 const ADDRESSES = { manager: '127.0.0.1', worker: '127.0.0.2' };
 const REPLICAS = 2;
 /** On each path, in each phase. */
-const EXCHANGES = 10;
+const EXCHANGES = RUNS_LONG ? 10 : 4;
 
 const PROGRAM = `
   import { createServer } from 'node:http';
@@ -71,8 +72,8 @@ test('[EDG7] [EDG46] bodies arrive intact, and no request fails', async (t) => {
   await using load = new ByteLoad({
     seed: String(TEST_SEED),
     entries: Object.entries(ADDRESSES).map(([name, address]) => ({ ...site, name, address })),
-    clientsPerPath: 3,
-    pauseMs: 200,
+    clientsPerPath: RUNS_LONG ? 3 : 2,
+    pauseMs: RUNS_LONG ? 200 : 500,
     maxBytes: 256 << 10,
     timeoutMs: TIMEOUT_MS,
   });
@@ -98,15 +99,16 @@ test('[EDG7] [EDG46] bodies arrive intact, and no request fails', async (t) => {
   // The first requests may have come before the listeners or the certificate.
   load.failures.length = 0;
 
-  await phase("[TRF1] [TRF4] while the worker's daemon restarts", async () => {
-    const { trafficPids } = worker;
-    assert.equal(trafficPids.length, 1);
-    assert.equal((await worker.stop()).code, 0);
-    await everyPathServes();
-    worker.start();
-    assert.ok(await worker.description('node is ready', TIMEOUT_MS), worker.tail());
-    assert.deepEqual(worker.trafficPids, trafficPids);
-  });
+  if (RUNS_LONG)
+    await phase("[TRF1] [TRF4] while the worker's daemon restarts", async () => {
+      const { trafficPids } = worker;
+      assert.equal(trafficPids.length, 1);
+      assert.equal((await worker.stop()).code, 0);
+      await everyPathServes();
+      worker.start();
+      assert.ok(await worker.description('node is ready', TIMEOUT_MS), worker.tail());
+      assert.deepEqual(worker.trafficPids, trafficPids);
+    });
 
   await phase('[EDG9] during a rolling update', async () => {
     const old = await cluster.settles(serviceId, REPLICAS);
@@ -127,7 +129,7 @@ test('[EDG7] [EDG46] bodies arrive intact, and no request fails', async (t) => {
 
   // A traffic process inherits the NODE_ variables, so a daemon with other values starts a successor.
   prefix.push('NODE_NO_WARNINGS=1');
-  for (const daemon of [worker, cluster.manager]) {
+  for (const daemon of RUNS_LONG ? [worker, cluster.manager] : [worker]) {
     await phase(`[TRF10] [TRF11] [EDG15] during a handover on the ${daemon.name}`, async () => {
       const [old] = daemon.trafficPids;
       assert.equal((await daemon.stop()).code, 0);

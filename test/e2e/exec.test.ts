@@ -1,4 +1,4 @@
-/** `skein exec`, `cp` and `port-forward`: three managers, and a worker with PostgreSQL behind NAT. */
+/** `skein exec`, `cp` and `port-forward`: managers, and a worker with PostgreSQL behind NAT. */
 import assert from 'node:assert/strict';
 import { execFile, spawn, spawnSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
@@ -21,6 +21,7 @@ import { Daemon } from '../support/daemon.ts';
 import { DockerEngine, whyNoEngine } from '../support/dockerd.ts';
 import { imagesDirectory, whyNoImages } from '../support/images.ts';
 import { LabNetwork, type Namespace } from '../support/lab-network.ts';
+import { longTest, RUNS_LONG } from '../support/long.ts';
 import { type Finished, missingCommands, run, tryRun } from '../support/run.ts';
 import { skeinCommand } from '../support/skein-command.ts';
 import { Swarm } from '../support/swarm.ts';
@@ -28,6 +29,9 @@ import { Undo } from '../support/undo.ts';
 import { until } from '../support/until.ts';
 
 const WAIT_MS = 120_000;
+/** The managers after `m1`. Commands go to the last one. */
+const FOLLOWERS = RUNS_LONG ? ['m2', 'm3'] : [];
+const ENTRY = FOLLOWERS.at(-1) ?? 'm1';
 
 const missing = missingCommands('dockerd', 'ip', 'nft', 'tmux');
 const needs = process.getuid?.() === 0 ? missing : ['root', ...missing];
@@ -71,7 +75,7 @@ describe('access to a task behind NAT', { skip }, () => {
   let engine: DockerEngine;
 
   const socketOf = (name: string): string => join(directory, `${name}.sock`);
-  const command = (): string[] => [`SKEIN_SOCKET=${socketOf('m2')}`, ...skeinCommand()];
+  const command = (): string[] => [`SKEIN_SOCKET=${socketOf(ENTRY)}`, ...skeinCommand()];
   const skein = (...args: readonly string[]): Promise<Finished> =>
     tryRun('env', ...command(), ...args);
   const shell = (line: string) => {
@@ -132,15 +136,14 @@ describe('access to a task behind NAT', { skip }, () => {
       `--join-addr=${first.address}:2377`,
       `--join-token=${token}`,
     ];
-    for (const name of ['m2', 'm3'])
-      startManager(name, network.namespace(), joining(tokens.manager));
+    for (const name of FOLLOWERS) startManager(name, network.namespace(), joining(tokens.manager));
     startNode('w', host, [
       'worker',
       ...joining(tokens.worker),
       `--engine-addr=unix://${engine.socketPath}`,
     ]);
     await engine.docker('load', `--input=${join(imagesDirectory(), 'postgres.tar')}`);
-    for (const name of ['m2', 'm3', 'w']) await leader.readyNode(name, WAIT_MS);
+    for (const name of [...FOLLOWERS, 'w']) await leader.readyNode(name, WAIT_MS);
     const value = { image: 'postgres:15-alpine', env: ['POSTGRES_PASSWORD=secret'] };
     const spec = {
       annotations: { name: 'shop_db' },
@@ -149,7 +152,7 @@ describe('access to a task behind NAT', { skip }, () => {
     await leader.control.CreateService({
       spec: { ...spec, mode: { case: 'replicated', value: { replicas: 1n } } },
     });
-    swarm = new Swarm(socketOf('m2'));
+    swarm = new Swarm(socketOf(ENTRY));
     undo.add('close the client', () => swarm[Symbol.dispose]());
     await until('PostgreSQL listens', WAIT_MS, async () => {
       await engine.docker(
@@ -244,7 +247,7 @@ describe('access to a task behind NAT', { skip }, () => {
     assert.equal(readlinkSync(join(directory, 'copy/link')), 'sub/data');
   });
 
-  test('[ACC9] [ACC10] cp keeps links and odd names, and streams', async () => {
+  longTest('[ACC9] [ACC10] cp keeps links and odd names, and streams', async () => {
     const script = `mkdir /tmp/odd /tmp/back; cd /tmp/odd; echo old >real; ln -s real link
       echo 1 >"$(printf 'caf\\351')"; echo 2 >"$(printf 'caf\\350')"`;
     await skein('exec', 'shop_db', '--', 'sh', '-c', script);
@@ -288,9 +291,9 @@ describe('access to a task behind NAT', { skip }, () => {
     assert.deepEqual(await exited, [0, null]);
   });
 
-  test('[ACC2] a shell is resized, survives the death of the leader, and ends with its terminal', async () => {
+  test('[ACC2] a shell is resized, and ends with its terminal', async (t) => {
     const leader = await until('a manager leads', WAIT_MS, () => leaderOf(swarm));
-    const socket = socketOf(leader === 'm2' ? 'm3' : 'm2');
+    const socket = socketOf(FOLLOWERS.find((name) => name !== leader) ?? leader);
     using follower = new Swarm(socket);
     type(`clear; skein exec -s ${socket} -it -e PS1=inside: shop_db -- sh`);
     await shows(/^inside:/m);
@@ -299,14 +302,17 @@ describe('access to a task behind NAT', { skip }, () => {
     tmux('resize-window', '-x', '120', '-y', '30');
     type('until [ "$(stty size)" = "30 120" ]; do sleep 0.1; done; echo resized-$kept');
     await shows(/resized-42/);
-    await (managers.get(leader) ?? assert.fail(leader)).kill();
-    type('echo during-$kept');
-    await shows(/during-42/);
-    await until(
-      'another manager leads',
-      WAIT_MS,
-      async () => (await leaderOf(follower)) !== leader,
-    );
+    if (RUNS_LONG)
+      await t.test('the shell survives the death of the leader', async () => {
+        await (managers.get(leader) ?? assert.fail(leader)).kill();
+        type('echo during-$kept');
+        await shows(/during-42/);
+        await until(
+          'another manager leads',
+          WAIT_MS,
+          async () => (await leaderOf(follower)) !== leader,
+        );
+      });
     type('sleep 98765');
     await until('the command runs', WAIT_MS, async () => (await processes()).includes('98765'));
     tmux('respawn-pane', '-k', 'sh');

@@ -21,6 +21,7 @@ import {
 import type { Init } from '../../src/shared/wire/runtime.ts';
 import { Cluster, freePort } from '../support/cluster.ts';
 import { HttpsClient, VERSIONS } from '../support/https-client.ts';
+import { RUNS_LONG } from '../support/long.ts';
 import { skeinCommand } from '../support/skein-command.ts';
 import { Undo } from '../support/undo.ts';
 
@@ -125,8 +126,9 @@ describe('HTTPS routes', () => {
     await cluster.until('the problem is gone', async () => (await problem()) === undefined);
   });
 
+  // In CI, bytes.test.ts has a start-first update.
   for (const [name, order] of [
-    ['start-first', Order.START_FIRST],
+    ...(RUNS_LONG ? [['start-first', Order.START_FIRST] as const] : []),
     ['stop-first', Order.STOP_FIRST],
   ] as const) {
     test(`[EDG9] a ${name} update of the only task loses no request`, async () => {
@@ -139,6 +141,7 @@ describe('HTTPS routes', () => {
           while (!done.signal.aborted) {
             const got = await client.fetch('/', asked).then((response) => response.text, String);
             answers.set(got, (answers.get(got) ?? 0) + 1);
+            await sleep(RUNS_LONG ? 0 : 100);
           }
         }),
       );

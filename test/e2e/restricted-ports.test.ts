@@ -45,10 +45,14 @@ const web = (keys: object, ...ports: unknown[]) => ({
 const on = (...networks: string[]) => ({ networks });
 const direct = (published: number) => ({ target: 80, published, mode: 'host' });
 
+/** CI leaves out the comparison with Compose, whose results are the expected values. */
+const serversOf = ({ one, two }: RentedHosts) => (RUNS_LONG ? [one, two] : [one]);
+
 /** Starts the services under Compose, and leaves the same file for Skein. */
 async function composeUp({ laptop, two }: RentedHosts, services: object): Promise<void> {
   const text = JSON.stringify({ services, networks: NETWORKS });
   await Promise.all([laptop, two].map((host) => host.write('compose.yaml', text)));
+  if (!RUNS_LONG) return;
   await two.sh('"$1" -p app up -d --remove-orphans', `${COMPOSE_DIRECTORY}/bin/docker-compose`);
 }
 
@@ -74,11 +78,13 @@ async function checkAddresses(hosts: RentedHosts): Promise<void> {
     inner: web(on('inner'), '0.0.0.0:8009:80'),
   });
   await hosts.skein(`${DEPLOY} --refuse-dangerous`);
-  await until('the ports answer on their addresses', WAIT_MS, () =>
-    hosts.onBoth('curl -fsm9 --fail-early "127.0.0.1:800{0,1,6,7,8}" "127.0.0.2:800{2,3,4,5}"'),
-  );
+  for (const host of serversOf(hosts)) {
+    await until('the ports answer on their addresses', WAIT_MS, () =>
+      host.sh('curl -fsm9 --fail-early "127.0.0.1:800{0,1,6,7,8}" "127.0.0.2:800{2,3,4,5}"'),
+    );
+  }
   const ports = Array.from({ length: 10 }, (_, at) => 8000 + at);
-  for (const server of [COMPOSE, SKEIN])
+  for (const server of RUNS_LONG ? [COMPOSE, SKEIN] : [SKEIN])
     assert.deepEqual(await admitted(hosts, server, ports), [8000, 8004], server);
 }
 
@@ -145,9 +151,10 @@ test(
   async (t) => {
     using undo = new Undo();
     const hosts = await rentHosts(undo, '198.18');
-    for (const host of [hosts.one, hosts.two])
+    for (const host of serversOf(hosts)) {
       await host.write('/etc/docker/daemon.json', JSON.stringify(ENGINE));
-    await hosts.onBoth('systemctl restart docker');
+      await host.sh('systemctl restart docker');
+    }
     await hosts.skein(`cluster init ssh://root@${SKEIN} --package=skein --timeout=3m`);
     await t.test('a port with a default address admits the same clients as under Compose', () =>
       checkAddresses(hosts),
