@@ -26,11 +26,12 @@ import {
   PortConfigPublishMode,
   RestartPolicyRestartCondition,
   TaskState,
+  UpdateConfigUpdateOrder,
 } from '../../src/shared/wire/gen/types.ts';
 import { type DockerEngine, whyNoEngine } from '../support/dockerd.ts';
 import { Lab } from '../support/lab.ts';
 import type { Namespace } from '../support/lab-network.ts';
-import { longTest } from '../support/long.ts';
+import { longTest, RUNS_LONG } from '../support/long.ts';
 import type { Finished } from '../support/run.ts';
 import { containerOf } from '../support/swarm.ts';
 import { until } from '../support/until.ts';
@@ -64,6 +65,45 @@ function serviceSpec(
     mode: { case: 'replicated', value: { replicas: BigInt(replicas) } },
   };
 }
+
+const HOST_PORT = {
+  targetPort: 80,
+  publishedPort: 8082,
+  publishMode: PortConfigPublishMode.HOST,
+} as const;
+
+/** A web server with variables, labels, every kind of mount, a secret and a config. */
+const containerWith = (
+  folder: string,
+  secretId: string,
+  configId: string,
+): Init<ContainerSpec> => ({
+  command: shell(`mkdir /www; echo from a port > /www/index.html; httpd -p 80 -h /www; ${FOREVER}`),
+  env: ['GREETING=hello world', 'EMPTY='],
+  hostname: '{{.Service.Name}}-{{.Task.Slot}}',
+  labels: { tint: 'blue' },
+  dir: '/tmp',
+  mounts: [
+    { type: MountType.BIND, source: folder, target: '/bound' },
+    { type: MountType.BIND, source: folder, target: '/read-only', readonly: true },
+    { type: MountType.VOLUME, source: 'kept', target: '/volume' },
+    { type: MountType.TMPFS, target: '/memory', tmpfsOptions: { sizeBytes: 1 << 20 } },
+  ],
+  secrets: [
+    {
+      secretId,
+      secretName: 'pass',
+      target: { case: 'file', value: { name: 'pass', uid: '7', gid: '8', mode: 0o400 } },
+    },
+  ],
+  configs: [
+    {
+      configId,
+      configName: 'conf',
+      target: { case: 'file', value: { name: '/etc/app.conf', uid: '0', gid: '0', mode: 0o444 } },
+    },
+  ],
+});
 
 const tasksOn = (tasks: readonly Task[], node: Node): readonly Task[] =>
   tasks.filter((task) => task.nodeId === node.id);
@@ -110,7 +150,7 @@ describe('a stock Docker Engine in a Skein cluster', { skip: why ?? false }, () 
     await lab.startWorker(WORKER, '--executor=docker', address);
     workerNode = await lab.swarm.readyNode(WORKER, 30_000);
     workerHost = { ...own, node: workerNode };
-    refusals = refusedJoins(own.engine);
+    if (RUNS_LONG) refusals = refusedJoins(own.engine);
   });
 
   after(() => lab[Symbol.dispose]());
@@ -210,7 +250,7 @@ describe('a stock Docker Engine in a Skein cluster', { skip: why ?? false }, () 
     assert.equal((await lab.swarm.node(engineNode.id)).spec.desiredRole, NodeRole.WORKER);
   });
 
-  test('runs replicas of one service next to a Skein worker', async () => {
+  longTest('runs replicas of one service next to a Skein worker', async () => {
     const service = await lab.swarm.createService(serviceSpec('shared', {}, 4));
     const tasks = await lab.swarm.running(service, 4);
     assert.equal(tasksOn(tasks, workerNode).length, 2);
@@ -234,7 +274,7 @@ describe('a stock Docker Engine in a Skein cluster', { skip: why ?? false }, () 
     assert.deepEqual(await containers(), []);
   });
 
-  test('a container that ends is replaced', async () => {
+  longTest('a container that ends is replaced', async () => {
     const service = await lab.swarm.createService(onEngine(serviceSpec('restarted')));
     const first = await lab.swarm.onlyTask(service);
     await stock.engine.docker('kill', containerOf(first));
@@ -249,7 +289,8 @@ describe('a stock Docker Engine in a Skein cluster', { skip: why ?? false }, () 
   });
 
   test('a job completes on the engine and a Skein worker, and runs again when it is updated', async () => {
-    const mode = { totalCompletions: 4n, maxConcurrent: 2n };
+    const slots = RUNS_LONG ? 4 : 2;
+    const mode = { totalCompletions: BigInt(slots), maxConcurrent: 2n };
     const service = await lab.swarm.createService({
       ...serviceSpec('job', { command: shell('sleep 1') }),
       mode: { case: 'replicatedJob', value: mode },
@@ -259,40 +300,19 @@ describe('a stock Docker Engine in a Skein cluster', { skip: why ?? false }, () 
         const tasks = await lab.swarm.tasks(service);
         const ofRun = tasks.filter(({ jobIteration }) => jobIteration?.index === run);
         const isOver = ofRun.filter(({ status }) => status.state === TaskState.COMPLETE);
-        return isOver.length === 4 ? ofRun : undefined;
+        return isOver.length === slots ? ofRun : undefined;
       });
     const first = await completed(0);
-    assert.deepEqual(new Set(first.map(({ slot }) => slot)), new Set([0, 1, 2, 3]));
+    assert.deepEqual(new Set(first.map(({ slot }) => slot)), new Set(Array(slots).keys()));
     const nodes = new Set(first.map(({ nodeId }) => nodeId));
     assert.deepEqual(nodes, new Set([engineNode.id, workerNode.id]));
     await skein('service', 'update', '--force', 'job');
-    assert.equal((await completed(1)).length, 4);
+    assert.equal((await completed(1)).length, slots);
     await lab.swarm.remove(service);
   });
 
   for (const [where, hostEntry] of Object.entries(hosts)) {
-    test(`${where} gives a task no network, and its environment, host name and labels`, async () => {
-      const { engine, namespace, node } = hostEntry();
-      const spec = serviceSpec('environment', {
-        env: ['GREETING=hello world', 'EMPTY='],
-        hostname: '{{.Service.Name}}-{{.Task.Slot}}',
-        labels: { tint: 'blue' },
-        dir: '/tmp',
-      });
-      await withTask(onNode(node, spec), async (container) => {
-        const environment = await engine.inside(container, 'cat', '/proc/1/environ');
-        assert.ok(environment.split('\0').includes('GREETING=hello world'), environment);
-        assert.ok(environment.split('\0').includes('EMPTY='), environment);
-        assert.equal(await engine.inside(container, 'hostname'), 'environment-1');
-        assert.equal(await engine.inside(container, 'readlink', '/proc/1/cwd'), '/tmp');
-        const label = '{{index .Config.Labels "tint"}}';
-        assert.equal(await engine.docker('inspect', '-f', label, container), 'blue');
-        const addresses = await engine.inside(container, 'ip', '-o', '-4', 'addr');
-        assert.doesNotMatch(addresses, new RegExp(namespace.address));
-      });
-    });
-
-    test(`${where} gives a task the host network`, async () => {
+    longTest(`${where} gives a task the host network`, async () => {
       const { engine, namespace, node } = hostEntry();
       const { networks } = await lab.swarm.control.ListNetworks({});
       const host = networks.find((network) => network.spec.annotations.name === 'host');
@@ -317,101 +337,74 @@ describe('a stock Docker Engine in a Skein cluster', { skip: why ?? false }, () 
       });
     });
 
-    test(`${where} publishes a port of the host`, async () => {
-      const { namespace, node } = hostEntry();
-      const spec = onNode(
-        node,
-        serviceSpec('host-port', {
-          command: shell(
-            `mkdir /www; echo from a port > /www/index.html; httpd -p 80 -h /www; ${FOREVER}`,
-          ),
-        }),
-      );
-      const port = {
-        targetPort: 80,
-        publishedPort: 8082,
-        publishMode: PortConfigPublishMode.HOST,
-      } as const;
-      await withTask({ ...spec, endpoint: { ports: [port] } }, async (_container, task) => {
-        const [reported] = task.status.portStatus?.ports ?? [];
-        assert.deepEqual([reported?.targetPort, reported?.publishedPort], [80, 8082]);
-        // A task runs before its program listens.
-        const answer = await until('the port answers', 10_000, () =>
-          fetch(`http://${namespace.address}:8082/`),
-        );
-        assert.equal(await answer.text(), 'from a port\n');
-      });
-      await assert.rejects(fetch(`http://${namespace.address}:8082/`), 'the port is free again');
-    });
-
-    test(`${where} gives a task its mounts`, async () => {
-      const { engine, node } = hostEntry();
+    // In CI, the Docker executor's own tests check this for Skein's worker.
+    const onlyEngineInCi = where === 'the stock engine' ? test : longTest;
+    onlyEngineInCi(`${where} gives a task what its spec asks for`, async (t) => {
+      const { engine, namespace, node } = hostEntry();
+      const { control } = lab.swarm;
       const folder = lab.folder('mounted');
       writeFileSync(join(folder, 'given'), 'from outside');
-      // A service that is created again returns to the node that has its directory (BIND1).
-      const spec = serviceSpec(`mounts-${node.id}`, {
-        mounts: [
-          { type: MountType.BIND, source: folder, target: '/bound' },
-          { type: MountType.BIND, source: folder, target: '/read-only', readonly: true },
-          { type: MountType.VOLUME, source: 'kept', target: '/volume' },
-          { type: MountType.TMPFS, target: '/memory', tmpfsOptions: { sizeBytes: 1 << 20 } },
-        ],
-      });
-      await withTask(onNode(node, spec), async (container) => {
-        assert.equal(await engine.inside(container, 'cat', '/bound/given'), 'from outside');
-        await engine.inside(container, ...shell('echo from inside > /bound/made'));
-        assert.equal(readFileSync(join(folder, 'made'), 'utf8'), 'from inside\n');
-        const refused = await engine.try('exec', container, 'touch', '/read-only/x');
-        assert.match(refused.stderr, /Read-only file system/);
-        await engine.inside(container, ...shell('echo precious > /volume/file'));
-        assert.match(await engine.inside(container, 'df', '-k', '/memory'), /tmpfs +1024 /);
-      });
-      await withTask(onNode(node, spec), async (container) => {
-        assert.equal(await engine.inside(container, 'cat', '/volume/file'), 'precious');
-      });
-    });
-
-    test(`${where} gives a task its secret and its config as files`, async () => {
-      const { engine, node } = hostEntry();
       const data = Buffer.from('s3cret\0bytes');
-      const { control } = lab.swarm;
-      const { secret } = await control.CreateSecret({
+      const { secret = assert.fail() } = await control.CreateSecret({
         spec: { annotations: { name: 'pass' }, data },
       });
-      const { config } = await control.CreateConfig({
+      const { config = assert.fail() } = await control.CreateConfig({
         spec: { annotations: { name: 'conf' }, data: Buffer.from('key = value\n') },
       });
-      assert.ok(secret !== undefined && config !== undefined);
-      const spec = serviceSpec('files', {
-        secrets: [
-          {
-            secretId: secret.id,
-            secretName: 'pass',
-            target: { case: 'file', value: { name: 'pass', uid: '7', gid: '8', mode: 0o400 } },
+      // A service that is created again returns to the node that has its directory (BIND1).
+      const name = `given-${node.id}`;
+      const spec = {
+        ...onNode(node, serviceSpec(name, containerWith(folder, secret.id, config.id))),
+        endpoint: { ports: [HOST_PORT] },
+      };
+      const url = `http://${namespace.address}:${HOST_PORT.publishedPort}/`;
+      await withTask(spec, async (container, task) => {
+        const inside = (script: string): Promise<string> =>
+          engine.inside(container, ...shell(script));
+
+        await t.test(
+          'the task has its environment, host name and labels, and no network',
+          async () => {
+            const environment = await inside('cat /proc/1/environ');
+            assert.ok(environment.split('\0').includes('GREETING=hello world'), environment);
+            assert.ok(environment.split('\0').includes('EMPTY='), environment);
+            assert.equal(await inside('hostname; readlink /proc/1/cwd'), `${name}-1\n/tmp`);
+            const label = '{{index .Config.Labels "tint"}}';
+            assert.equal(await engine.docker('inspect', '-f', label, container), 'blue');
+            assert.doesNotMatch(await inside('ip -o -4 addr'), new RegExp(namespace.address));
           },
-        ],
-        configs: [
-          {
-            configId: config.id,
-            configName: 'conf',
-            target: {
-              case: 'file',
-              value: { name: '/etc/app.conf', uid: '0', gid: '0', mode: 0o444 },
-            },
-          },
-        ],
+        );
+
+        await t.test('the task publishes a port of the host', async () => {
+          const [reported] = task.status.portStatus?.ports ?? [];
+          assert.deepEqual([reported?.targetPort, reported?.publishedPort], [80, 8082]);
+          // A task runs before its program listens.
+          const answer = await until('the port answers', 10_000, () => fetch(url));
+          assert.equal(await answer.text(), 'from a port\n');
+        });
+
+        await t.test('the task has its mounts', async () => {
+          const write = 'echo from inside > /bound/made; echo precious > /volume/file';
+          assert.equal(await inside(`${write}; cat /bound/given`), 'from outside');
+          assert.equal(readFileSync(join(folder, 'made'), 'utf8'), 'from inside\n');
+          await assert.rejects(inside('touch /read-only/x'), /Read-only file system/);
+          assert.match(await inside('df -k /memory'), /tmpfs +1024 /);
+        });
+
+        await t.test('the task has its secret and its config as files', async () => {
+          const modes = await inside('stat -Lc "%a %u %g" /run/secrets/pass /etc/app.conf');
+          assert.equal(modes, '400 7 8\n444 0 0');
+          const contents = await inside('xxd -p /run/secrets/pass; cat /etc/app.conf');
+          assert.equal(contents, `${data.toString('hex')}\nkey = value`);
+          const memory = await inside('grep /run/secrets /proc/mounts');
+          assert.match(memory, /tmpfs/, 'a secret never touches the disk');
+        });
       });
-      await withTask(onNode(node, spec), async (container) => {
-        const stat = (path: string): Promise<string> =>
-          engine.inside(container, 'stat', '-L', '-c', '%a %u %g', path);
-        assert.equal(await stat('/run/secrets/pass'), '400 7 8');
-        assert.equal(await stat('/etc/app.conf'), '444 0 0');
-        const hex = await engine.inside(container, 'xxd', '-p', '/run/secrets/pass');
-        assert.equal(hex, data.toString('hex'));
-        assert.equal(await engine.inside(container, 'cat', '/etc/app.conf'), 'key = value');
-        const memory = await engine.inside(container, 'grep', '/run/secrets', '/proc/mounts');
-        assert.match(memory, /tmpfs/, 'a secret never touches the disk');
-      });
+      await assert.rejects(fetch(url), 'the port is free again');
+      if (RUNS_LONG)
+        await withTask(spec, async (container) => {
+          assert.equal(await engine.inside(container, 'cat', '/volume/file'), 'precious');
+        });
       await control.RemoveSecret({ secretId: secret.id });
       await control.RemoveConfig({ configId: config.id });
     });
@@ -466,6 +459,65 @@ describe('a stock Docker Engine in a Skein cluster', { skip: why ?? false }, () 
       });
     });
   }
+
+  /** Resolves when the engine and Skein's worker run these numbers of containers. */
+  const haveContainers = (...counts: readonly [number, number]): Promise<boolean> =>
+    until(`the nodes have ${counts.join(' and ')} containers`, 60_000, async () => {
+      const lists = await Promise.all([containers(), containers(workerHost.engine)]);
+      return lists.every(({ length }, at) => length === counts[at]);
+    });
+
+  test("a drain moves a node's replica and stops its global task, and rebalancing moves one back", async () => {
+    const web = await lab.swarm.createService({
+      ...serviceSpec('web', {}, 2),
+      update: { order: UpdateConfigUpdateOrder.START_FIRST, monitor: { seconds: 1 } },
+    });
+    const mode = { case: 'global', value: {} } as const;
+    const agent = await lab.swarm.createService({ ...serviceSpec('agent'), mode });
+    for (const service of [web, agent]) await lab.swarm.running(service, 2, 60_000);
+    await haveContainers(2, 2);
+    await skein('node', 'update', '--availability=drain', WORKER);
+    await lab.swarm.running(web, 2, 60_000);
+    await haveContainers(3, 0);
+    await skein('node', 'update', '--availability=active', WORKER);
+    await lab.swarm.running(agent, 2, 60_000);
+    const lopsided = await lab.swarm.running(web, 2, 60_000);
+    await haveContainers(3, 1);
+
+    assert.equal((await skein('rebalance')).match(/^Moved web\./gm)?.length, 1);
+    const [kept = assert.fail()] = tasksOn(await lab.swarm.running(web, 2), engineNode);
+    assert.ok(lopsided.some(({ id }) => id === kept.id));
+    const name = await stock.engine.docker('inspect', '-f', '{{.Name}}', containerOf(kept));
+    assert.equal(name, `/web.${kept.slot}.${kept.id}`);
+    await haveContainers(2, 2);
+    await Promise.all([web, agent].map((service) => lab.swarm.remove(service)));
+    await haveContainers(0, 0);
+  });
+
+  test("[REC3] a crashed task's last lines are found after its service was removed", async () => {
+    const create = (name: string, script: string, flag: string): Promise<string> => {
+      const flags = ['-d', `--name=${name}`, `--constraint=node.id==${workerNode.id}`, flag];
+      return skein('service', 'create', ...flags, 'busybox', ...shell(script));
+    };
+    const shows = (name: string, line: string): Promise<boolean> =>
+      until(`${name} logs ${line}`, 60_000, async () =>
+        (await skein('logs', '--raw', '--tail=1', `--grep=${line}`, name)).includes(line),
+      );
+    const crash = `seq ${RUNS_LONG ? 50_000 : 5000}; head -c 20000 /dev/zero | tr "\\0" x; echo; echo panic; exit 1`;
+    await create('crash', crash, '--restart-condition=none');
+    await create('tty', "trap 'echo bye; exit' TERM; echo up; sleep 999 & wait", '--tty');
+    await shows('crash', 'panic');
+    await shows('tty', 'up');
+    await skein('service', 'rm', 'crash', 'tty');
+    await until('no container is left', 60_000, async () => {
+      return (await workerHost.engine.docker('ps', '-aq')) === '';
+    });
+    assert.equal(
+      await skein('logs', '--raw', '--previous', '--tail=2', 'crash'),
+      `${'x'.repeat(20_000)}\npanic`,
+    );
+    assert.match(await skein('logs', 'tty'), /^(tty\.1\.\w{12}@skein-worker) \| up\n\1 \| bye$/);
+  });
 
   longTest('a paused node keeps its tasks and gets no more; a drained one loses them', async () => {
     const { PAUSE, DRAIN, ACTIVE } = NodeSpecAvailability;

@@ -1,6 +1,6 @@
 /**
  * An encrypted network between two hosts with different MTUs. A container on each host pings the other one all the
- * time, on that network and on a plain one, while tcpdump captures everything between the hosts.
+ * time, on that network and on a plain, internal one, while tcpdump captures everything between the hosts.
  */
 import assert from 'node:assert/strict';
 import { type ChildProcess, spawn } from 'node:child_process';
@@ -8,6 +8,7 @@ import { once } from 'node:events';
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
+import { TUNNEL_PREFIX } from '../../src/shared/model/networks/tunnels.ts';
 import { wireGuardKey } from '../../src/shared/model/nodes/engines.ts';
 import { misroutedOn } from '../../src/shared/model/networks/host-networks.ts';
 import { addressesIn } from '../../src/shared/model/networks/named-places.ts';
@@ -16,7 +17,7 @@ import type { Daemon } from '../support/daemon.ts';
 import { type DockerEngine, whyNoEngine } from '../support/dockerd.ts';
 import type { Namespace } from '../support/lab-network.ts';
 import { Lab } from '../support/lab.ts';
-import { longTest } from '../support/long.ts';
+import { longTest, RUNS_LONG } from '../support/long.ts';
 import { run, tryRun } from '../support/run.ts';
 import { skeinCommand } from '../support/skein-command.ts';
 import { containerOf } from '../support/swarm.ts';
@@ -87,7 +88,8 @@ describe('an encrypted network of two hosts', { skip: whyNoEngine() ?? false }, 
   }
 
   async function createNetwork(name: Network, options: Record<string, string>): Promise<string> {
-    const spec = { annotations: { name }, driverConfig: { name: 'overlay', options } };
+    const driverConfig = { name: 'overlay', options };
+    const spec = { annotations: { name }, driverConfig, internal: name === 'plain' };
     return (await lab.swarm.control.CreateNetwork({ spec })).network?.id ?? '';
   }
 
@@ -165,7 +167,15 @@ describe('an encrypted network of two hosts', { skip: whyNoEngine() ?? false }, 
       [one, two],
       [two, one],
     ] as const) {
-      const ping = ['ping', '-q', '-i0.1', '-s200', '-p', FILL.secret, addressOf(to, 'secret')];
+      const ping = [
+        'ping',
+        '-q',
+        RUNS_LONG ? '-i0.1' : '-i0.5',
+        '-s200',
+        '-p',
+        FILL.secret,
+        addressOf(to, 'secret'),
+      ];
       await from.engine.docker('exec', '-d', containerOf(from.task), ...ping);
     }
   });
@@ -208,6 +218,46 @@ describe('an encrypted network of two hosts', { skip: whyNoEngine() ?? false }, 
       async () => /\.80: Flags \[S\].*/.exec((await tryRun('tcpdump', ...read)).stdout)?.[0],
     );
     assert.match(syn, /mss 1310,/);
+  });
+
+  test("[TUN1] a service's name leads to its virtual IP, and tasks.NAME to its task", async () => {
+    const inOne = (script: string): Promise<string> =>
+      one.engine.inside(containerOf(one.task), 'sh', '-c', script);
+    const virtualIps = two.task.endpoint?.virtualIps.map(({ addr }) => addr.split('/')[0]) ?? [];
+    const addresses = two.task.networks.flatMap(addressesIn);
+    for (const [name, expected] of [
+      ['two', virtualIps],
+      ['tasks.two', addresses],
+    ] as const) {
+      await until(`${name} resolves`, TIMEOUT_MS, async () => {
+        const answer = /^Name:.*\nAddress: (\S+)/m.exec(await inOne(`nslookup -type=a ${name}`));
+        return expected.includes(answer?.[1] ?? '');
+      });
+    }
+    const hosts = ['two', ...virtualIps].join(' ');
+    const script = `for host in ${hosts}; do timeout 5 wget -qO- http://$host/public || exit; done`;
+    const answers = await until('the task answers', TIMEOUT_MS, () => inOne(script));
+    assert.deepEqual(answers.split('\n'), Array(4).fill('hello'));
+  });
+
+  test("[VIP20] without its rules, a virtual IP does not lead to the host's own port", async () => {
+    const [program = '', ...flags] = one.namespace.prefix;
+    const onHost = (...command: string[]): string => run(program, ...flags, ...command);
+    const tables = (): string[] =>
+      onHost('nft', 'list', 'tables').match(/skein_vip_\w+\b(?<!_dns)/g) ?? [];
+    using _ = spawn(program, [...flags, 'busybox', 'nc', '-ll', '-p80', '-e', 'echo', 'host']);
+    await until('the host listens', TIMEOUT_MS, () => onHost('ss', '-Htln').includes(':80 '));
+    assert.equal(tables().length, 3);
+    const virtualIp = two.task.endpoint?.virtualIps[0]?.addr.split('/')[0] ?? assert.fail();
+    one.worker.freeze();
+    try {
+      for (const table of tables()) onHost('nft', 'delete', 'table', 'ip', table);
+      const command = `nc -w1 ${virtualIp} 80 2>/dev/null; true`;
+      assert.notEqual(await one.engine.inside(containerOf(one.task), 'sh', '-c', command), 'host');
+    } finally {
+      one.worker.thaw();
+    }
+    await until('the tables are back', TIMEOUT_MS, () => tables().length === 3);
   });
 
   longTest('[DOC101] [AL5] a network that its host routes elsewhere is a problem', async () => {
@@ -270,7 +320,7 @@ describe('an encrypted network of two hosts', { skip: whyNoEngine() ?? false }, 
     },
   );
 
-  test('[WG2] keys are renewed with the certificates', async () => {
+  longTest('[WG2] keys are renewed with the certificates', async () => {
     const old = await Promise.all([one, two].map(describedKey));
     const { code, stderr } = await lab.skein('cluster', 'ca', '--rotate');
     assert.equal(code, 0, stderr);
@@ -302,7 +352,7 @@ describe('an encrypted network of two hosts', { skip: whyNoEngine() ?? false }, 
     await until('more packets of the removed node', TIMEOUT_MS, () => capturedFrom(two) > sent);
   });
 
-  test('[NODE43] a node that learns of its removal deletes its WireGuard key', async () => {
+  longTest('[NODE43] a node that learns of its removal deletes its WireGuard key', async () => {
     assert.notEqual(await wg(two, 'public-key'), '');
     two.worker.start();
     await until(
@@ -321,11 +371,15 @@ describe('an encrypted network of two hosts', { skip: whyNoEngine() ?? false }, 
     assert.ok(!bytes.includes(Buffer.alloc(32, FILL.secret, 'hex')));
   });
 
-  test('[TUN4] the WireGuard interface goes with the last encrypted network', async () => {
+  test('[TUN4] the WireGuard interface, the bridges and the tunnels go with the last service', async () => {
     await lab.swarm.control.RemoveService({ serviceId: one.service.id });
     await until('the namespace and the port are gone', TIMEOUT_MS, () => {
       const sockets = run('nsenter', ...one.namespace.prefix.slice(1), 'ss', '-Hlun');
       return !existsSync(one.namespace.wireGuard.path) && !sockets.includes(':7948');
+    });
+    await until('no bridge and no tunnel is left', TIMEOUT_MS, () => {
+      const links = run('ip', '-n', one.namespace.name, '-o', 'link');
+      return !links.includes(TUNNEL_PREFIX) && !links.includes('br-');
     });
   });
 });

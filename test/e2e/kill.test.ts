@@ -6,7 +6,6 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { NodeStatusState, TaskState } from '../../src/shared/wire/gen/types.ts';
 import { Cluster } from '../support/cluster.ts';
-import { longTest } from '../support/long.ts';
 import { finish, idsOf, restartAfter, settled, sleeper } from '../support/sleepers.ts';
 import { Undo } from '../support/undo.ts';
 
@@ -65,7 +64,7 @@ test('a killed worker loses its tasks to others, and ends them when it is back',
   await finish(cluster, serviceId);
 });
 
-longTest('a worker that is back in time goes on with its tasks', async () => {
+test('a worker that is back in time goes on with its tasks', async () => {
   using undo = new Undo();
   const cluster = await Cluster.start({ undo, heartbeatPeriodMs: 10_000 });
   const worker = await cluster.addWorker('one', 'process');
@@ -82,71 +81,65 @@ longTest('a worker that is back in time goes on with its tasks', async () => {
   await finish(cluster, serviceId);
 });
 
-longTest(
-  '[LIVE1] a worker that gets SIGTERM keeps its tasks for longer than one that is killed',
-  async () => {
-    using undo = new Undo();
-    const cluster = await Cluster.start({ undo, executor: 'process', heartbeatPeriodMs: 2000 });
-    const restarted = await cluster.addWorker('restarted', 'process');
-    const serviceId = await sleeper(cluster, 4);
-    const before = await settled(cluster, serviceId, 4);
-    const killed = await cluster.addWorker('killed', 'process');
-    await restarted.stop();
-    await killed.kill();
-    await cluster.nodeIs('killed', NodeStatusState.DOWN);
-    const { status } = await cluster.nodeIs('restarted', NodeStatusState.DISCONNECTED);
-    assert.match(status.message, /^restarting/);
-    for (const worker of [restarted, killed]) worker.start();
-    for (const name of ['restarted', 'killed']) await cluster.nodeIs(name, READY);
-    assert.deepEqual(await settled(cluster, serviceId, 4), before);
-    await finish(cluster, serviceId);
-  },
-);
+test('[LIVE1] a worker that gets SIGTERM keeps its tasks for longer than one that is killed', async () => {
+  using undo = new Undo();
+  const cluster = await Cluster.start({ undo, executor: 'process', heartbeatPeriodMs: 2000 });
+  const restarted = await cluster.addWorker('restarted', 'process');
+  const serviceId = await sleeper(cluster, 4);
+  const before = await settled(cluster, serviceId, 4);
+  const killed = await cluster.addWorker('killed', 'process');
+  await restarted.stop();
+  await killed.kill();
+  await cluster.nodeIs('killed', NodeStatusState.DOWN);
+  const { status } = await cluster.nodeIs('restarted', NodeStatusState.DISCONNECTED);
+  assert.match(status.message, /^restarting/);
+  for (const worker of [restarted, killed]) worker.start();
+  for (const name of ['restarted', 'killed']) await cluster.nodeIs(name, READY);
+  assert.deepEqual(await settled(cluster, serviceId, 4), before);
+  await finish(cluster, serviceId);
+});
 
-longTest(
-  'workers keep their tasks while the manager is gone, and it goes on where it was',
-  async () => {
-    using undo = new Undo();
-    const cluster = await Cluster.start({ undo, executor: 'process', heartbeatPeriodMs: 3000 });
-    const { manager } = cluster;
-    await cluster.addWorker('one', 'process');
-    const serviceId = await sleeper(cluster, 6);
-    const before = await settled(cluster, serviceId, 6);
-    const nodes = new Set((await cluster.tasks(serviceId)).map((task) => task.nodeId));
-    assert.equal(nodes.size, 2, 'the manager runs tasks as well');
+test('workers keep their tasks while the manager is gone, and it goes on where it was', async () => {
+  using undo = new Undo();
+  const cluster = await Cluster.start({ undo, executor: 'process', heartbeatPeriodMs: 3000 });
+  const { manager } = cluster;
+  await cluster.addWorker('one', 'process');
+  const serviceId = await sleeper(cluster, 6);
+  const before = await settled(cluster, serviceId, 6);
+  const nodes = new Set((await cluster.tasks(serviceId)).map((task) => task.nodeId));
+  assert.equal(nodes.size, 2, 'the manager runs tasks as well');
 
+  await manager.kill();
+  const [[victim, pid] = assert.fail()] = before;
+  process.kill(pid, 'SIGKILL');
+  await cluster.until('the process is gone', async () => cluster.programs().size === 5);
+  manager.start();
+  await cluster.answers();
+  await cluster.until('the one that ended meanwhile is replaced', async () => {
+    const tasks = await cluster.settles(serviceId, 6);
+    return tasks.every((task) => task.id !== victim);
+  });
+  const after = await settled(cluster, serviceId, 6);
+  for (const [id, own] of before) {
+    if (id !== victim) assert.equal(after.get(id), own, `${id} was not left alone`);
+  }
+
+  // Acknowledged is kept: each change is followed by a kill at once.
+  for (const replicas of [12, 4, 9]) {
+    await cluster.scale(serviceId, replicas);
     await manager.kill();
-    const [[victim, pid] = assert.fail()] = before;
-    process.kill(pid, 'SIGKILL');
-    await cluster.until('the process is gone', async () => cluster.programs().size === 5);
     manager.start();
     await cluster.answers();
-    await cluster.until('the one that ended meanwhile is replaced', async () => {
-      const tasks = await cluster.settles(serviceId, 6);
-      return tasks.every((task) => task.id !== victim);
+    await cluster.settles(serviceId, replicas);
+    await cluster.until('what runs is what is meant to run', async () => {
+      return cluster.programs().size === replicas;
     });
-    const after = await settled(cluster, serviceId, 6);
-    for (const [id, own] of before) {
-      if (id !== victim) assert.equal(after.get(id), own, `${id} was not left alone`);
-    }
+    await settled(cluster, serviceId, replicas);
+  }
+  await finish(cluster, serviceId);
+});
 
-    // Acknowledged is kept: each change is followed by a kill at once.
-    for (const replicas of [12, 4, 9]) {
-      await cluster.scale(serviceId, replicas);
-      await manager.kill();
-      manager.start();
-      await cluster.answers();
-      await cluster.settles(serviceId, replicas);
-      await cluster.until('what runs is what is meant to run', async () => {
-        return cluster.programs().size === replicas;
-      });
-      await settled(cluster, serviceId, replicas);
-    }
-    await finish(cluster, serviceId);
-  },
-);
-
-longTest('hundreds of tasks of a killed worker are spread over the others', async () => {
+test('hundreds of tasks of a killed worker are spread over the others', async () => {
   using undo = new Undo();
   const cluster = await Cluster.start({ undo });
   const names = ['one', 'two', 'three'];

@@ -8,7 +8,6 @@ import { readUsage, readUsageHistory } from '../../src/shared/client/monitoring/
 import type { Daemon } from '../support/daemon.ts';
 import { type DockerEngine, whyNoEngine } from '../support/dockerd.ts';
 import { Lab } from '../support/lab.ts';
-import { longTest } from '../support/long.ts';
 import { until } from '../support/until.ts';
 
 const TIMEOUT_MS = 60_000;
@@ -48,21 +47,6 @@ describe('the log store on a Docker Engine', { skip: whyNoEngine() ?? false }, (
       return (await engine.docker('ps', '-aq')).trim() === '';
     });
   }
-
-  test("[REC3] a crashed task's last lines are found after its service was removed", async () => {
-    const crash = 'seq 50000; head -c 20000 /dev/zero | tr "\\0" x; echo; echo panic; exit 1';
-    await Promise.all([
-      create('crash', crash, '--restart-condition=none'),
-      create('tty', "trap 'echo bye; exit' TERM; echo up; sleep 999 & wait", '--tty'),
-    ]);
-    await Promise.all([shows('crash', 'panic'), shows('tty', 'up')]);
-    await remove('crash', 'tty');
-    assert.equal(
-      await skein('logs', '--raw', '--previous', '--tail=2', 'crash'),
-      `${'x'.repeat(20_000)}\npanic\n`,
-    );
-    assert.match(await skein('logs', 'tty'), /^(tty\.1\.\w{12}@w1) \| up\n\1 \| bye\n$/);
-  });
 
   test('[DOC60] [USG6] a flood and a reader that never reads cost bounded disk, and stop no other task', async () => {
     // 14 MB that rotate the engine's log once and are within the burst, then 60 MB more.
@@ -104,7 +88,7 @@ describe('the log store on a Docker Engine', { skip: whyNoEngine() ?? false }, (
     await remove('noisy', 'calm');
   });
 
-  longTest('[REC4] a killed worker continues the log without loss or repetition', async () => {
+  test('[REC4] a killed worker continues the log without loss or repetition', async () => {
     const count =
       'i=0; while :; do echo out $i; echo err $i >&2; i=$((i + 1)); [ $((i % 10)) = 0 ] && sleep 0.1; done';
     await create('count', count, '--stop-grace-period=1s');

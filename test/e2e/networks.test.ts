@@ -13,7 +13,7 @@ import type { Daemon } from '../support/daemon.ts';
 import { type DockerEngine, whyNoEngine } from '../support/dockerd.ts';
 import type { Namespace } from '../support/lab-network.ts';
 import { Lab } from '../support/lab.ts';
-import { longTest, RUNS_LONG } from '../support/long.ts';
+import { RUNS_LONG } from '../support/long.ts';
 import { run } from '../support/run.ts';
 import { containerOf } from '../support/swarm.ts';
 import { until } from '../support/until.ts';
@@ -37,7 +37,7 @@ const engineFlags = ({ socketPath }: DockerEngine): readonly string[] => [
   `--engine-addr=unix://${socketPath}`,
 ];
 
-describe('a network of two machines', { skip: whyNoEngine() ?? false }, () => {
+function defineTests(): void {
   let lab: Lab;
   const machines = new Map<string, Machine>();
   const services: Service[] = [];
@@ -99,61 +99,54 @@ describe('a network of two machines', { skip: whyNoEngine() ?? false }, () => {
     assert.equal(await engine.inside(containerOf(web), ...large), '1000000');
   });
 
-  // CI runs the rest only on Docker 28.
-  if (!RUNS_LONG && defaultEngineVersion() === '20.10') return;
+  if (!RUNS_LONG) return;
 
-  longTest(
-    '[TUN4] containers still reach each other while a worker is killed, and reach a new one after its restart',
-    async () => {
-      const [web, db] = await Promise.all(['web', 'db'].map((name) => taskOf(name)));
-      assert.ok(web !== undefined && db !== undefined);
-      await machine('two').worker.kill();
-      const { engine } = machine('one');
-      const ask = ['timeout', '5', 'wget', '-qO-', 'http://db/'];
-      assert.equal(await engine.inside(containerOf(web), ...ask), containerOf(db).slice(0, 12));
-      machine('two').worker.start();
-      const { networks } = await lab.swarm.control.ListNetworks({ filters: { names: ['inner'] } });
-      const late = await serve('late', 'one', [networks[0]?.id ?? '']);
-      await Promise.all([reaches('two', db, 'late', late), reaches('one', late, 'db', db)]);
-    },
-  );
+  test('[TUN4] containers still reach each other while a worker is killed, and reach a new one after its restart', async () => {
+    const [web, db] = await Promise.all(['web', 'db'].map((name) => taskOf(name)));
+    assert.ok(web !== undefined && db !== undefined);
+    await machine('two').worker.kill();
+    const { engine } = machine('one');
+    const ask = ['timeout', '5', 'wget', '-qO-', 'http://db/'];
+    assert.equal(await engine.inside(containerOf(web), ...ask), containerOf(db).slice(0, 12));
+    machine('two').worker.start();
+    const { networks } = await lab.swarm.control.ListNetworks({ filters: { names: ['inner'] } });
+    const late = await serve('late', 'one', [networks[0]?.id ?? '']);
+    await Promise.all([reaches('two', db, 'late', late), reaches('one', late, 'db', db)]);
+  });
 
-  longTest(
-    '[TUN5] [NODE30] a worker that restarts without a manager keeps tunnels and names',
-    async () => {
-      const [web, db] = await Promise.all(['web', 'db'].map((name) => taskOf(name)));
-      assert.ok(web !== undefined && db !== undefined);
-      const { worker, namespace } = machine('one');
-      const [command = '', ...words] = namespace.prefix;
-      const inside = (...more: readonly string[]): string => run(command, ...words, ...more);
-      const entries = (): readonly string[] =>
-        inside('ip', 'neigh', 'show', 'nud', 'permanent').trim().split('\n').toSorted();
-      const known = entries();
-      assert.ok(known.join().includes(TUNNEL_PREFIX));
-      const restart = async (): Promise<void> => {
-        // A traffic process that kept running would hide whether the saved tables work.
-        await worker.kill();
-        worker.start();
-        await until('the worker answers for names', TIMEOUT_MS, () =>
-          inside('ss', '-Hulpn', 'sport = 253').includes(`pid=${worker.trafficPids[0]},`),
-        );
-      };
-      await lab.endManager('SIGKILL');
-      await worker.stop();
-      await restart();
-      await reaches('one', web, 'db', db);
-      assert.deepEqual(entries(), known);
+  test('[TUN5] [NODE30] a worker that restarts without a manager keeps tunnels and names', async () => {
+    const [web, db] = await Promise.all(['web', 'db'].map((name) => taskOf(name)));
+    assert.ok(web !== undefined && db !== undefined);
+    const { worker, namespace } = machine('one');
+    const [command = '', ...words] = namespace.prefix;
+    const inside = (...more: readonly string[]): string => run(command, ...words, ...more);
+    const entries = (): readonly string[] =>
+      inside('ip', 'neigh', 'show', 'nud', 'permanent').trim().split('\n').toSorted();
+    const known = entries();
+    assert.ok(known.join().includes(TUNNEL_PREFIX));
+    const restart = async (): Promise<void> => {
+      // A traffic process that kept running would hide whether the saved tables work.
+      await worker.kill();
+      worker.start();
+      await until('the worker answers for names', TIMEOUT_MS, () =>
+        inside('ss', '-Hulpn', 'sport = 253').includes(`pid=${worker.trafficPids[0]},`),
+      );
+    };
+    await lab.endManager('SIGKILL');
+    await worker.stop();
+    await restart();
+    await reaches('one', web, 'db', db);
+    assert.deepEqual(entries(), known);
 
-      // Without the file, as after an upgrade, the kernel's entries still stay.
-      await worker.stop();
-      rmSync(join(lab.folder('one'), 'worker', 'mesh.bin'));
-      await restart();
-      await reaches('one', web, db.networks[0]?.addresses[0]?.split('/')[0] ?? '', db);
-      assert.deepEqual(entries(), known);
-      await lab.startManager();
-      await reaches('one', web, 'db', db);
-    },
-  );
+    // Without the file, as after an upgrade, the kernel's entries still stay.
+    await worker.stop();
+    rmSync(join(lab.folder('one'), 'worker', 'mesh.bin'));
+    await restart();
+    await reaches('one', web, db.networks[0]?.addresses[0]?.split('/')[0] ?? '', db);
+    assert.deepEqual(entries(), known);
+    await lab.startManager();
+    await reaches('one', web, 'db', db);
+  });
 
   test('[TUN1] a service on two networks is reached from another machine on both', async () => {
     const left = await network({ annotations: { name: 'left' } });
@@ -196,4 +189,8 @@ describe('a network of two machines', { skip: whyNoEngine() ?? false }, () => {
     const [task] = await lab.swarm.running(service ?? assert.fail(name), 1, TIMEOUT_MS);
     return task ?? assert.fail('it runs');
   }
-});
+}
+
+// On Docker 28, CI has the same checks in encrypted-networks.test.ts.
+if (RUNS_LONG || defaultEngineVersion() === '20.10')
+  describe('a network of two machines', { skip: whyNoEngine() ?? false }, defineTests);

@@ -7,7 +7,6 @@ import { after, before, beforeEach, describe, test } from 'node:test';
 import { type DockerEngine, whyNoEngine } from '../support/dockerd.ts';
 import { Lab } from '../support/lab.ts';
 import { NodeStatusState } from '../../src/shared/wire/gen/types.ts';
-import { longTest } from '../support/long.ts';
 import { until } from '../support/until.ts';
 
 const FOREVER = "trap 'exit 0' TERM; while :; do sleep 1 & wait; done";
@@ -91,7 +90,7 @@ describe('services are changed while they run', { skip: whyNoEngine() ?? false }
     (await containers(service)).map((here) => here.map(({ version }) => version).join());
 
   for (const order of ['stop-first', 'start-first']) {
-    longTest(`${order}: every engine runs the new version, and no old one is left`, async () => {
+    test(`${order}: every engine runs the new version, and no old one is left`, async () => {
       await create('web', '--replicas=3', `--update-order=${order}`);
       assert.deepEqual(await versions('web'), ['1', '1', '1']);
       await skein(0, 'service', 'update', '--env-add=VERSION=2', 'web');
@@ -103,64 +102,51 @@ describe('services are changed while they run', { skip: whyNoEngine() ?? false }
     });
   }
 
-  longTest(
-    'an image that is missing is rolled back, and start-first has touched nothing',
-    async () => {
-      await create(
-        'web',
-        '--replicas=3',
-        '--update-order=start-first',
-        '--update-failure-action=rollback',
-      );
-      const untouched = await containers('web');
-      await skein(5, 'service', 'update', `--image=${MISSING}`, 'web');
-      assert.deepEqual(await containers('web'), untouched);
-      const image = await skein(
-        0,
-        'service',
-        'inspect',
-        '--format={{.Spec.TaskTemplate.ContainerSpec.Image}}',
-        'web',
-      );
-      assert.equal(image.trim(), 'busybox');
-    },
-  );
+  test('an image that is missing is rolled back, and start-first has touched nothing', async () => {
+    await create(
+      'web',
+      '--replicas=3',
+      '--update-order=start-first',
+      '--update-failure-action=rollback',
+    );
+    const untouched = await containers('web');
+    await skein(5, 'service', 'update', `--image=${MISSING}`, 'web');
+    assert.deepEqual(await containers('web'), untouched);
+    const image = await skein(
+      0,
+      'service',
+      'inspect',
+      '--format={{.Spec.TaskTemplate.ContainerSpec.Image}}',
+      'web',
+    );
+    assert.equal(image.trim(), 'busybox');
+  });
 
-  longTest(
-    'a version that takes longer than the monitor time to prove unhealthy is rolled back',
-    async () => {
-      const health = [
-        '--health-interval=1s',
-        '--health-retries=3',
-        '--health-cmd=test $VERSION = 1',
-      ];
-      // A Docker Engine briefly reports an unhealthy container as running if it exits with 0 when it is stopped.
-      const flags = ['--update-failure-action=rollback', '--stop-signal=SIGKILL', ...health];
-      await create('web', '--replicas=3', ...flags);
-      const first = new Set((await containers('web')).flat().map(({ id }) => id));
-      await skein(5, 'service', 'update', '--env-add=VERSION=2', 'web');
-      const now = (await containers('web')).flat();
-      assert.deepEqual(
-        now.map(({ version }) => version),
-        ['1', '1', '1'],
-      );
-      assert.equal(now.filter(({ id }) => first.has(id)).length, 2, 'only one slot was tried');
-    },
-  );
+  test('a version that takes longer than the monitor time to prove unhealthy is rolled back', async () => {
+    const health = ['--health-interval=1s', '--health-retries=3', '--health-cmd=test $VERSION = 1'];
+    // A Docker Engine briefly reports an unhealthy container as running if it exits with 0 when it is stopped.
+    const flags = ['--update-failure-action=rollback', '--stop-signal=SIGKILL', ...health];
+    await create('web', '--replicas=3', ...flags);
+    const first = new Set((await containers('web')).flat().map(({ id }) => id));
+    await skein(5, 'service', 'update', '--env-add=VERSION=2', 'web');
+    const now = (await containers('web')).flat();
+    assert.deepEqual(
+      now.map(({ version }) => version),
+      ['1', '1', '1'],
+    );
+    assert.equal(now.filter(({ id }) => first.has(id)).length, 2, 'only one slot was tried');
+  });
 
-  longTest(
-    'a paused node keeps its task in a global update, and follows once it is active',
-    async () => {
-      await create('agent', '--mode=global');
-      const [paused] = hosts;
-      assert.ok(paused !== undefined);
-      await skein(0, 'node', 'update', '--availability=pause', paused.name);
-      await skein(0, 'service', 'update', '--env-add=VERSION=2', 'agent');
-      assert.deepEqual(await versions('agent'), ['1', '2', '2']);
-      await skein(0, 'node', 'update', '--availability=active', paused.name);
-      await until('it follows', 20_000, async () => (await versions('agent')).join() === '2,2,2');
-    },
-  );
+  test('a paused node keeps its task in a global update, and follows once it is active', async () => {
+    await create('agent', '--mode=global');
+    const [paused] = hosts;
+    assert.ok(paused !== undefined);
+    await skein(0, 'node', 'update', '--availability=pause', paused.name);
+    await skein(0, 'service', 'update', '--env-add=VERSION=2', 'agent');
+    assert.deepEqual(await versions('agent'), ['1', '2', '2']);
+    await skein(0, 'node', 'update', '--availability=active', paused.name);
+    await until('it follows', 20_000, async () => (await versions('agent')).join() === '2,2,2');
+  });
 
   test('a node that was drained gets its global task again, and no replica is doubled', async () => {
     await create('agent', '--mode=global');
@@ -182,7 +168,7 @@ describe('services are changed while they run', { skip: whyNoEngine() ?? false }
     assert.equal((await containers('web')).flat().length, 3);
   });
 
-  longTest('a job of twenty runs five at a time, each once', async () => {
+  test('a job of twenty runs five at a time, each once', async () => {
     const job = [
       '--mode=replicated-job',
       '--replicas=20',

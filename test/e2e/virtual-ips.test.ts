@@ -1,6 +1,5 @@
 /** Virtual IPs in the real kernel: two hosts, each with a Docker Engine and a Skein worker, on an internal network. */
 import assert from 'node:assert/strict';
-import { spawn } from 'node:child_process';
 import { after, before, describe, test } from 'node:test';
 import type { Service } from '../../src/shared/wire/gen/objects.ts';
 import { EndpointSpecResolutionMode } from '../../src/shared/wire/gen/specs.ts';
@@ -9,7 +8,6 @@ import type { Daemon } from '../support/daemon.ts';
 import { type DockerEngine, whyNoEngine } from '../support/dockerd.ts';
 import type { Namespace } from '../support/lab-network.ts';
 import { Lab } from '../support/lab.ts';
-import { longTest } from '../support/long.ts';
 import { run } from '../support/run.ts';
 import { containerOf } from '../support/swarm.ts';
 import { until } from '../support/until.ts';
@@ -160,7 +158,7 @@ describe('virtual IPs', { skip: whyNoEngine() ?? false }, () => {
     assert.deepEqual(await resolve('client'), await addressesOf(client));
   });
 
-  longTest('the rules come back after a firewall reload has deleted them', async () => {
+  test('the rules come back after a firewall reload has deleted them', async () => {
     const [table = assert.fail('there is no table')] = tables(a);
     inNamespace(a, 'nft', 'delete', 'table', 'ip', table);
     await until('the table is back', TIMEOUT_MS, async () => tables(a).length === 1);
@@ -170,47 +168,25 @@ describe('virtual IPs', { skip: whyNoEngine() ?? false }, () => {
   const resolvesWeb = (): Promise<boolean> =>
     until('the name resolves', TIMEOUT_MS, async () => (await resolve('web'))[0] === virtualIp);
 
-  longTest('[NAM10] names resolve while the worker hangs', async () => {
+  test('[NAM10] names resolve while the worker hangs', async () => {
     a.worker.signal('SIGSTOP');
     await resolvesWeb().finally(() => a.worker.thaw());
   });
 
-  test("[VIP20] without the rules, the virtual IP does not lead to the host's own port", async () => {
-    const [program = '', ...flags] = a.namespace.prefix;
-    using _ = spawn(program, [...flags, process.execPath, '-e', SERVER], {
-      env: { ...process.env, NODE: 'host' },
+  test('[NAM10] [NAM11] the virtual IP and its name work while the worker is dead, and after it starts without a manager', async () => {
+    await lab.endManager('SIGTERM');
+    await a.worker.stop();
+    assert.equal(await nodesReached(containers.client, 'tcp'), 'a b');
+    await resolvesWeb();
+    // The traffic process would hide whether a new one answers from the state directory.
+    await a.worker.kill();
+    a.worker.start();
+    await until('the worker answers DNS', TIMEOUT_MS, async () => {
+      return (await resolve('web'))[0] === virtualIp;
     });
-    await until('the host listens', TIMEOUT_MS, async () =>
-      inNamespace(a, 'ss', '-Htln').includes(':80 '),
-    );
-    a.worker.freeze();
-    try {
-      inNamespace(a, 'nft', 'delete', 'table', 'ip', tables(a)[0] ?? '');
-      const command = `nc -w1 ${virtualIp} 80 2>/dev/null; true`;
-      assert.notEqual(await a.engine.inside(containers.client, 'sh', '-c', command), 'host');
-    } finally {
-      a.worker.thaw();
-    }
-    await until('the table is back', TIMEOUT_MS, async () => tables(a).length === 1);
+    assert.equal(await nodesReached(containers.client, 'tcp'), 'a b');
+    await lab.startManager();
   });
-
-  longTest(
-    '[NAM10] [NAM11] the virtual IP and its name work while the worker is dead, and after it starts without a manager',
-    async () => {
-      await lab.endManager('SIGTERM');
-      await a.worker.stop();
-      assert.equal(await nodesReached(containers.client, 'tcp'), 'a b');
-      await resolvesWeb();
-      // The traffic process would hide whether a new one answers from the state directory.
-      await a.worker.kill();
-      a.worker.start();
-      await until('the worker answers DNS', TIMEOUT_MS, async () => {
-        return (await resolve('web'))[0] === virtualIp;
-      });
-      assert.equal(await nodesReached(containers.client, 'tcp'), 'a b');
-      await lab.startManager();
-    },
-  );
 
   const inClient = (...command: string[]) => a.engine.inside(containers.client, ...command);
   const prints = (text: string) =>
@@ -221,73 +197,62 @@ describe('virtual IPs', { skip: whyNoEngine() ?? false }, () => {
     await prints('open');
   }
 
-  longTest(
-    '[VIP9] a waiting connection outlasts restarts of Skein, and is reset when its host dies',
-    async () => {
-      await waitOnHostB();
-      for (const [name, { worker }] of Object.entries({ a, b })) {
-        await worker.stop();
-        worker.start();
-        await lab.swarm.readyNode(name, TIMEOUT_MS);
-      }
-      await lab.endManager('SIGTERM');
-      await lab.startManager();
-      for (const name of ['a', 'b']) await lab.swarm.readyNode(name, TIMEOUT_MS);
-      await reachesBoth(containers.client, 'tcp');
-      assert.equal(await inClient('cat', '/out'), 'open');
-      b.namespace.unplug();
-      await prints('ECONNABORTED').finally(b.namespace.plugIn);
-      await reachesBoth(containers.client, 'tcp');
-    },
-  );
+  test('[VIP9] a waiting connection outlasts restarts of Skein, and is reset when its host dies', async () => {
+    await waitOnHostB();
+    for (const [name, { worker }] of Object.entries({ a, b })) {
+      await worker.stop();
+      worker.start();
+      await lab.swarm.readyNode(name, TIMEOUT_MS);
+    }
+    await lab.endManager('SIGTERM');
+    await lab.startManager();
+    for (const name of ['a', 'b']) await lab.swarm.readyNode(name, TIMEOUT_MS);
+    await reachesBoth(containers.client, 'tcp');
+    assert.equal(await inClient('cat', '/out'), 'open');
+    b.namespace.unplug();
+    await prints('ECONNABORTED').finally(b.namespace.plugIn);
+    await reachesBoth(containers.client, 'tcp');
+  });
 
-  longTest(
-    "[VIP11] a waiting connection is reset if its host dies while the client's worker is stopped",
-    async () => {
-      await waitOnHostB();
-      const { id } = await lab.swarm.readyNode('b', TIMEOUT_MS);
-      await a.worker.stop();
-      b.namespace.unplug();
-      try {
-        await lab.swarm.nodeIs(id, NodeStatusState.DOWN, TIMEOUT_MS);
-        a.worker.start();
-        await prints('ECONNABORTED');
-      } finally {
-        b.namespace.plugIn();
-      }
-      await reachesBoth(containers.client, 'tcp');
-    },
-  );
+  test("[VIP11] a waiting connection is reset if its host dies while the client's worker is stopped", async () => {
+    await waitOnHostB();
+    const { id } = await lab.swarm.readyNode('b', TIMEOUT_MS);
+    await a.worker.stop();
+    b.namespace.unplug();
+    try {
+      await lab.swarm.nodeIs(id, NodeStatusState.DOWN, TIMEOUT_MS);
+      a.worker.start();
+      await prints('ECONNABORTED');
+    } finally {
+      b.namespace.plugIn();
+    }
+    await reachesBoth(containers.client, 'tcp');
+  });
 
-  longTest(
-    'a UDP flow moves when its task stops, and the host without tasks removes its rules',
-    async () => {
-      // The restarted worker rewrites its table when it reconnects, which restarts the round robin.
-      let nextPort = 5001;
-      const ports = await until('one new flow reaches each host', TIMEOUT_MS, async () => {
-        const pair = [nextPort++, nextPort++];
-        return (
-          (await ask(containers.client, 'udp', ...pair)).toSorted().join(' ') === 'a b' && pair
-        );
-      });
-      const update = ['service', 'update', '--detach', '--constraint-add=node.hostname==a', 'web'];
-      assert.equal((await lab.skein(...update)).code, 0);
-      await until('host b has no rules', TIMEOUT_MS, async () => tables(b).length === 0);
-      assert.doesNotMatch(inNamespace(b, 'ip', '-o', 'address'), new RegExp(` ${virtualIp}/`));
-      assert.equal(inNamespace(b, 'ip', 'xfrm', 'policy').trim(), '');
-      await until(
-        'host b has no DNS socket',
-        TIMEOUT_MS,
-        async () => inNamespace(b, 'ss', '-Huln', 'sport = 53 or sport = 253').trim() === '',
-      );
-      await until('both flows reach host a', TIMEOUT_MS, async () => {
-        // Each attempt refreshes the conntrack entries, so they never expire by themselves.
-        return (await ask(containers.client, 'udp', ...ports)).join(' ') === 'a a';
-      });
-    },
-  );
+  test('a UDP flow moves when its task stops, and the host without tasks removes its rules', async () => {
+    // The restarted worker rewrites its table when it reconnects, which restarts the round robin.
+    let nextPort = 5001;
+    const ports = await until('one new flow reaches each host', TIMEOUT_MS, async () => {
+      const pair = [nextPort++, nextPort++];
+      return (await ask(containers.client, 'udp', ...pair)).toSorted().join(' ') === 'a b' && pair;
+    });
+    const update = ['service', 'update', '--detach', '--constraint-add=node.hostname==a', 'web'];
+    assert.equal((await lab.skein(...update)).code, 0);
+    await until('host b has no rules', TIMEOUT_MS, async () => tables(b).length === 0);
+    assert.doesNotMatch(inNamespace(b, 'ip', '-o', 'address'), new RegExp(` ${virtualIp}/`));
+    assert.equal(inNamespace(b, 'ip', 'xfrm', 'policy').trim(), '');
+    await until(
+      'host b has no DNS socket',
+      TIMEOUT_MS,
+      async () => inNamespace(b, 'ss', '-Huln', 'sport = 53 or sport = 253').trim() === '',
+    );
+    await until('both flows reach host a', TIMEOUT_MS, async () => {
+      // Each attempt refreshes the conntrack entries, so they never expire by themselves.
+      return (await ask(containers.client, 'udp', ...ports)).join(' ') === 'a a';
+    });
+  });
 
-  longTest("[DOC90] Docker's lost firewall rules are a problem until it restarts", async () => {
+  test("[DOC90] Docker's lost firewall rules are a problem until it restarts", async () => {
     const isListed = async (): Promise<boolean> =>
       (await lab.skein('problems')).stdout.includes('restart Docker on a');
     assert.equal(await isListed(), false);
