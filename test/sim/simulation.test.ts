@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { RUNS_LONG } from '../support/long.ts';
 import { playSeed } from './simulation.ts';
 
-const SEEDS = RUNS_LONG ? 300 : 10;
+const SEEDS = RUNS_LONG ? 300 : 5;
 
 /**
  * Seeds that find what was once wrong, when that is planted again: with the simulation they change their

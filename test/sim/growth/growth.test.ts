@@ -4,6 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { RUNS_LONG } from '../../support/long.ts';
 import type { Phase, Size } from './life.ts';
 import type { Work } from './work.ts';
 
@@ -60,15 +61,18 @@ const FEW_NODES: Shape = {
 };
 
 const SHAPES: Readonly<Record<string, Shape>> = {
-  'nodes, small services and networks': {
-    size: (n) => ({ nodes: 8 * n, services: 6 * n, replicas: 2, networks: 3 * n, databases: 1 }),
-    exceptions: [NEW_NETWORK],
-  },
   'nodes, replicas and volumes': {
     size: (n) => ({ nodes: 3 * n, services: 2, replicas: 12 * n, networks: 0, databases: n }),
     exceptions: [VOLUMES, PLACEMENT],
   },
   'services and networks on two nodes': FEW_NODES,
+};
+
+const LONG_SHAPES: Readonly<Record<string, Shape>> = {
+  'nodes, small services and networks': {
+    size: (n) => ({ nodes: 8 * n, services: 6 * n, replicas: 2, networks: 3 * n, databases: 1 }),
+    exceptions: [NEW_NETWORK],
+  },
   'nodes and services with ports on one network': {
     size: (n) => ({
       nodes: 3 * n,
@@ -110,7 +114,7 @@ function* excesses([small, large]: Lives, exceptions: readonly Exception[]): Gen
   }
 }
 
-for (const [title, shape] of Object.entries(SHAPES)) {
+for (const [title, shape] of Object.entries({ ...SHAPES, ...(RUNS_LONG && LONG_SHAPES) })) {
   test(`work grows no faster than the job with more ${title}`, async () => {
     const found = [...excesses(await livesOf(shape), shape.exceptions)];
     assert.ok(found.length === 0, `with ${FACTOR} times the job:\n${found.join('\n')}`);

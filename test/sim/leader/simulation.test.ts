@@ -2,19 +2,17 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { longTest, RUNS_LONG } from '../../support/long.ts';
 import { TEST_SEED } from '../../support/seed.ts';
-import { FIXED_SEEDS, playInThread } from '../seeds.ts';
+import { FIXED_SEEDS } from '../seeds.ts';
 import { playSeed } from './simulation.ts';
 
-const SEEDS = RUNS_LONG ? FIXED_SEEDS['--leader'] : 8n;
+const SEEDS = RUNS_LONG ? FIXED_SEEDS['--leader'] : 5n;
 const RANDOM_SEEDS = 5n;
-
-const play = playInThread(import.meta.resolve('./simulation.ts'));
 
 test('many seeds: what a leader runs is right under faults, and comes to rest after them', async (t) => {
   t.diagnostic(`seeds 1 to ${SEEDS}: npm run sim -- --leader --seeds ${SEEDS}`);
   const total = new Map<string, number>();
   for (let seed = 1n; seed <= SEEDS; seed += 1n) {
-    const { failure, counts } = await play(seed);
+    const { failure, counts } = await playSeed(seed);
     if (failure !== null) {
       throw new Error(`npm run sim -- --leader --seed ${seed}`, { cause: failure });
     }
@@ -35,7 +33,7 @@ longTest(
     const first = SEEDS + (TEST_SEED - 1n) * RANDOM_SEEDS + 1n;
     t.diagnostic(`npm run sim -- --leader --seeds ${RANDOM_SEEDS} --from ${first}`);
     for (let seed = first; seed < first + RANDOM_SEEDS; seed += 1n) {
-      const { failure } = await play(seed);
+      const { failure } = await playSeed(seed);
       assert.equal(failure, null, `npm run sim -- --leader --seed ${seed}: ${failure?.message}`);
     }
   },

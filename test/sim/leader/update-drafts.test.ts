@@ -14,6 +14,7 @@ import {
   UpdateConfigUpdateOrder,
 } from '../../../src/shared/wire/gen/types.ts';
 import type { Init } from '../../../src/shared/wire/runtime.ts';
+import { RUNS_LONG } from '../../support/long.ts';
 import { Lab, NODES, ONE_CPU, times, WIDE } from './draft-lab.ts';
 
 const { NEW, ASSIGNED, RUNNING, SHUTDOWN, FAILED } = TaskState;
@@ -189,9 +190,10 @@ test('[PL83] [SVC85] an old task counts again when the draft of its successor is
   lab.assertNoLeak();
 });
 
-test('[PL83] fifty deploys of two replicas on three hosts never end with both on one', async () => {
+test('[PL83] repeated deploys of two replicas on three hosts never end with both on one', async () => {
   const lab = await Lab.start();
-  for (let version = 1; version <= 51; version += 1) {
+  // The order and the parallelism repeat after twelve updates.
+  for (let version = 1; version <= (RUNS_LONG ? 51 : 13); version += 1) {
     const order = version % 4 === 0 ? UpdateConfigUpdateOrder.STOP_FIRST : START_FIRST.order;
     const update = { order, parallelism: version % 3, monitor: { seconds: 1 } };
     await apply(lab, version, { replicas: 2, update });

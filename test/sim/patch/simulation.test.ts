@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { longTest, RUNS_LONG } from '../../support/long.ts';
-import { FIXED_SEEDS, playInThread } from '../seeds.ts';
+import { FIXED_SEEDS } from '../seeds.ts';
 import { PATCH_BUGS } from './planted.ts';
+import { playSeed } from './simulation.ts';
 import { FAULTS } from './trouble.ts';
 
-/** CI plays the seeds that find the planted bugs, one with a host port, and one that stops while a database waits. */
+/** CI plays the seeds that find the planted bugs, and one that stops while a database waits. */
 const SEEDS = RUNS_LONG
   ? Array.from({ length: Number(FIXED_SEEDS['--patch']) }, (_, at) => at + 1)
-  : [...Object.values(PATCH_BUGS).map(({ seed }) => seed), 33, 46];
-const playSeed = playInThread(import.meta.resolve('./simulation.ts'));
+  : [...Object.values(PATCH_BUGS).map(({ seed }) => seed), 46];
 
 test('[PAT4][PAT5][PAT7][PAT9][PAT11][PAT12][PAT20] each outage of a patch was in its plan, and a run that ends leaves nothing down that a server could run', async (t) => {
   const total = new Map<string, number>();

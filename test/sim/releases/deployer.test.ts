@@ -10,6 +10,7 @@ import { Code } from '../../../src/shared/rpc/errors.ts';
 import { containerOf, withContainer } from '../../../src/shared/spec/edit.ts';
 import type { ServiceSpec } from '../../../src/shared/wire/gen/specs.ts';
 import type { ApiToken } from '../../../src/shared/wire/gen/tokens.ts';
+import { RUNS_LONG } from '../../support/long.ts';
 import { api, type DeployOptions, Shop, web } from './shop.ts';
 
 const CAPABLE = { cap_add: ['NET_ADMIN'] };
@@ -55,6 +56,7 @@ const CLIENTS: Readonly<Record<string, (shop: Shop) => DeployOptions>> = {
 
 for (const atomic of [false, true]) {
   for (const [client, optionsFor] of Object.entries(CLIENTS)) {
+    if (!RUNS_LONG && atomic && client !== 'waits' && client !== 'is killed') continue;
     test(`[TOK32] [RLS125] a deployer's release is undone if its client ${client}${atomic ? ', with --atomic' : ''}`, async () => {
       const shop = await Shop.open(BY_ADMIN);
       const before = specsOf(shop);

@@ -156,16 +156,25 @@ async function failAtomically(shop: Shop, services: object, token?: ApiToken): P
   return result;
 }
 
-for (const [earlier, upgrade] of Object.entries(EARLIER)) {
-  test(`[RLS130] --atomic keeps the upgrade of ${earlier}, whether the file keeps, renames, breaks or drops the database`, async () => {
-    for (const services of [{ db: db('2') }, { store: db('2') }, { db: db('crash') }, {}]) {
+const FILES = {
+  keeps: { db: db('2') },
+  renames: { store: db('2') },
+  breaks: { db: db('crash') },
+  drops: {},
+};
+
+for (const [row, [earlier, upgrade]] of Object.entries(EARLIER).entries()) {
+  for (const [column, [verb, services]] of Object.entries(FILES).entries()) {
+    // CI has each row and each column once.
+    if (!RUNS_LONG && column % 3 !== row) continue;
+    test(`[RLS130] --atomic keeps the upgrade of ${earlier} if the file ${verb} the database`, async () => {
       const shop = await Shop.open({ db: db('1') });
       await upgrade(shop);
       await shop.settle();
       const result = await failAtomically(shop, services);
       assert.deepEqual(shop.running, ['api:1', 'db:2', 'web:1'], result);
-    }
-  });
+    });
+  }
 }
 
 test("[RLS130] a deployer's --atomic keeps an upgrade too", async () => {

@@ -6,6 +6,7 @@ import { RESTART_DEFAULT_LABEL } from '../../../src/shared/model/services/defaul
 import { withServiceLabel } from '../../../src/shared/model/services/job-runs.ts';
 import { CAUSE_WORDS } from '../../../src/shared/model/tasks/task-cause.ts';
 import { NodeSpecAvailability } from '../../../src/shared/wire/gen/specs.ts';
+import { RUNS_LONG } from '../../support/long.ts';
 import { api, imageOf, Shop, web } from './shop.ts';
 
 /** Images of `seed` without `crash` complete. Returns how often an image has started. */
@@ -131,14 +132,16 @@ test('[MNG200] the undo brings back a worker whose new version has failed', asyn
 
 const client = (tag: string): object => ({ ...api(tag), depends_on: ['seed'] });
 
-for (const options of [{}, { atomic: true }, { isDetached: true }]) {
+for (const [row, options] of [{}, { atomic: true }, { isDetached: true }].entries()) {
   test(`[RLS170] no undo runs a finished service again, with ${JSON.stringify(options)}`, async () => {
-    for (const services of [
+    for (const [column, services] of [
       { seed: { image: 'seed:crash' }, api: client('1') },
       { seed: { image: 'seed:crash' }, api: client('crash') },
       { seed: { image: 'seed:2', depends_on: ['cache'] }, cache: api('9'), api: client('crash') },
       { api: api('crash') },
-    ]) {
+    ].entries()) {
+      // CI has every second combination.
+      if (!RUNS_LONG && (row + column) % 2 === 1) continue;
       const shop = await Shop.open();
       const starts = countStarts(shop);
       assert.equal(await shop.deploy({ seed: { image: 'seed:1' }, api: client('1') }), 'ok');

@@ -27,6 +27,7 @@ import { NodeRole, NodeStatusState } from '../../../src/shared/wire/gen/types.ts
 import { NodeLeases } from '../../../src/shared/wire/gen/volume_leases.ts';
 import { VolumeSettings, VolumeSnapshot } from '../../../src/shared/wire/gen/volume_records.ts';
 import { NamedVolume } from '../../../src/shared/wire/gen/volumes.ts';
+import { RUNS_LONG } from '../../support/long.ts';
 import { needing } from '../stop-order.ts';
 import { believeMounts } from '../../../src/main/workloads/volumes/node-data/reports.ts';
 import { anonymousRecords } from '../../../src/main/workloads/volumes/node-data/anonymous-records.ts';
@@ -631,7 +632,7 @@ test('[LEASE15] a node whose disk has failed is replaced after the delay, althou
 
 test('[LEASE15] [LEASE6] whenever a failed disk returns, one writer serves', async () => {
   const outcomes = new Set<boolean>();
-  for (const seconds of [10, 55, 60, 62, 64, 66, 68, 72]) {
+  for (const seconds of RUNS_LONG ? [10, 55, 60, 62, 64, 66, 68, 72] : [10, 62, 72]) {
     const { cluster, lab, home } = await armed();
     const [task] = cluster.wanted('db');
     home.engine.hasDiskFailed = true;

@@ -9,6 +9,7 @@ import {
   VolumeOperationStep,
   VolumeSnapshot,
 } from '../../../src/shared/wire/gen/volume_records.ts';
+import { RUNS_LONG } from '../../support/long.ts';
 import { type JobRunner, TORN } from './job-runner.ts';
 import { MovingCluster } from './moving-cluster.ts';
 
@@ -24,6 +25,10 @@ const DEATHS = [
 ] as const;
 
 type Death = (typeof DEATHS)[number];
+
+/** In CI, a victim dies in one way in each step, and the ways rotate. */
+const deathsOf = (victim: (typeof VICTIMS)[number], turn: number): readonly Death[] =>
+  DEATHS.filter((_, at) => RUNS_LONG || at === (VICTIMS.indexOf(victim) + turn) % DEATHS.length);
 
 /** Without a runner it is the leader that dies. */
 async function die(
@@ -72,10 +77,10 @@ async function checkTidy(cluster: MovingCluster): Promise<void> {
   );
 }
 
-for (const [name, step] of Object.entries(STEPS)) {
+for (const [turn, [name, step]] of Object.entries(STEPS).entries()) {
   for (const victim of VICTIMS) {
     test(`[VMOV1] [VMOV2] [VMOV3] [VMOV4] a drain still moves the volume if its ${victim} dies in ${name}`, async () => {
-      for (const death of DEATHS) {
+      for (const death of deathsOf(victim, turn + 1)) {
         const cluster = await MovingCluster.withDb();
         const source = cluster.home();
         await cluster.setNode(source.engine.id, { availability: NodeSpecAvailability.DRAIN });
@@ -155,7 +160,7 @@ const copyOf = (cluster: MovingCluster): string => {
 
 for (const victim of VICTIMS) {
   test(`[VMOV7] the previous copy counts, and a newer one follows, if the ${victim} dies while a copy is sent`, async () => {
-    for (const death of DEATHS) {
+    for (const death of deathsOf(victim, 1)) {
       const cluster = await withCopy();
       await cluster.until('a copy begins', () => cluster.record().copyRun !== undefined);
       await cluster.pass(1.5);
@@ -172,9 +177,9 @@ for (const victim of VICTIMS) {
     }
   });
 
-  for (const [name, step] of Object.entries({ COPYING, SWAPPING })) {
+  for (const [turn, [name, step]] of Object.entries({ COPYING, SWAPPING }).entries()) {
     test(`[VMOV9] [VMOV10] a failover can complete, and keeps the old data, if its ${victim} dies in ${name}`, async () => {
-      for (const death of DEATHS) {
+      for (const death of deathsOf(victim, turn + 1)) {
         const cluster = await withCopy();
         const home = cluster.home();
         const source = cluster.runner(newestCopyOf(cluster.record())?.place?.nodeId);

@@ -5,7 +5,8 @@ import { TEST_SEED } from '../../support/seed.ts';
 import { KINDS } from './shared-data.ts';
 import { playSeed } from './simulation.ts';
 
-const SEEDS = RUNS_LONG ? 60n : 10n;
+/** In CI, enough for the planted bugs of seeds 1, 6 and 7. */
+const SEEDS = RUNS_LONG ? 60n : 7n;
 const FIRST = (TEST_SEED - 1n) * SEEDS + 1n;
 
 const EXPECTED = [

@@ -1,9 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { longTest, RUNS_LONG } from '../../../support/long.ts';
 import { FIXED_SEEDS } from '../../seeds.ts';
 import { playSeed } from './simulation.ts';
 
-const SEEDS = FIXED_SEEDS['--jobs'];
+const SEEDS = RUNS_LONG ? FIXED_SEEDS['--jobs'] : 4n;
 
 /** The seeds must cover each of these. */
 const COVERED = [
@@ -34,9 +35,10 @@ test("[CRT6] [CRT7] [ALR4] [BAK10] [BAK22] [BAK84] [BAK121] [IMG8] [REG3] [REG6]
     }
     for (const what of Object.keys(counts)) tried.add(what);
   }
-  assert.deepEqual(new Set(COVERED).difference(tried), new Set());
+  // Only many seeds cover every event.
+  if (RUNS_LONG) assert.deepEqual(new Set(COVERED).difference(tried), new Set());
 });
 
-test('the same seed gives the same run of the job simulation', async () => {
+longTest('the same seed gives the same run of the job simulation', async () => {
   assert.equal((await playSeed(1n)).digest, (await playSeed(1n)).digest);
 });

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { longTest, RUNS_LONG } from '../../../support/long.ts';
-import { FIXED_SEEDS, playInThread } from '../../seeds.ts';
+import { FIXED_SEEDS } from '../../seeds.ts';
 import { KINDS, USERS } from './project.ts';
+import { playSeed } from './simulation.ts';
 
 const SEEDS = RUNS_LONG ? FIXED_SEEDS['--volume-life'] : 6n;
-const playSeed = playInThread(import.meta.resolve('./simulation.ts'));
 
 /** A step counts only if it was carried out. */
 const EXPECTED = [
