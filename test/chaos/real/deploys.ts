@@ -111,6 +111,11 @@ export const DEPLOYS = {
     async run({ step, cluster, host }) {
       cluster.seen.reportedCodes.push('rolled-back');
       const { code } = await step.attempt(host, cluster.release(cluster.uniqueName('broken')));
+      // The leader reports a release that fails after its command has died.
+      if (code !== ROLLED_BACK) {
+        cluster.seen.reportedCodes.push('release-failed');
+        for (const sent of ['rolled-back', 'release-failed']) step.provoke(sent);
+      }
       assert.ok(
         step.isDisturbed ? code !== 0 : code === ROLLED_BACK,
         `the deploy exited with ${code}`,
