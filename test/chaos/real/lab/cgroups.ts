@@ -1,6 +1,7 @@
 /** The cgroups of a run, with either version of cgroups. No namespace removes them. */
 import { existsSync, globSync, mkdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { codeOf } from '../../../support/run.ts';
 
 export const ROOT = '/sys/fs/cgroup';
 export const IS_V2 = existsSync(join(ROOT, 'cgroup.controllers'));
@@ -18,6 +19,16 @@ export function joinCgroup(name: string): void {
 export function cpuSeconds(name: string): number {
   const text = readFileSync(join(ACCOUNTING, name, IS_V2 ? 'cpu.stat' : 'cpuacct.usage'), 'utf8');
   return Number(/\d+/.exec(text)?.[0]) / (IS_V2 ? 1e6 : 1e9);
+}
+
+export function hasProcesses(name: string): boolean {
+  try {
+    return readFileSync(join(ACCOUNTING, name, 'cgroup.procs'), 'utf8') !== '';
+  } catch (error) {
+    // The second is for a group that is removed while it is read.
+    if (codeOf(error) === 'ENOENT' || codeOf(error) === 'ENODEV') return false;
+    throw error;
+  }
 }
 
 /** Removes a group whose processes have been killed. @throws Error while some of them still exist */

@@ -16,7 +16,7 @@ import { until } from '../../../support/until.ts';
 import type { Container } from '../checks/convergence.ts';
 import { HOST_NAMES } from '../observations.ts';
 import { requestJson } from '../requests.ts';
-import { removeCgroup } from './cgroups.ts';
+import { hasProcesses, removeCgroup } from './cgroups.ts';
 import { Clock } from './clock.ts';
 import { Memory } from './memory.ts';
 import { shell } from './shell.ts';
@@ -197,7 +197,10 @@ export class Host {
     return call(this.#client, { timeoutMs: 10_000 });
   }
 
-  /** The containers of tasks according to Docker; by default those that run or are paused. */
+  /**
+   * The containers of tasks according to Docker; by default those that run or are paused. Docker keeps listing a
+   * container as running if a full disk kept it from recording the exit, so the kernel is asked too.
+   */
   async containers(all = false): Promise<Container[]> {
     const socketPath = join(this.directory, 'docker.sock');
     const listed = await requestJson<Listed[]>(
@@ -206,9 +209,8 @@ export class Host {
     );
     return listed.flatMap(({ Id: id, State: state, Labels: labels }) => {
       const service = labels['com.docker.swarm.service.name'];
-      return service === undefined
-        ? []
-        : [{ id: id.slice(0, 12), host: this.name, service, state }];
+      if (service === undefined || !(all || hasProcesses(`${this.#cgroup}/${id}`))) return [];
+      return [{ id: id.slice(0, 12), host: this.name, service, state }];
     });
   }
 
