@@ -64,8 +64,7 @@ test('a request without an answer is followed by another, and either may be answ
   reads.applied(1);
   await turn();
   assert.deepEqual(answered, ['a']);
-  reads.tick();
-  reads.tick();
+  for (let ticks = 0; ticks < 4; ticks += 1) reads.tick();
   assert.equal(asked.length, 3);
   grant(2, 2);
   reads.applied(2);
@@ -76,6 +75,51 @@ test('a request without an answer is followed by another, and either may be answ
   reads.askAgain();
   reads.ask();
   assert.equal(asked.length, 3);
+});
+
+test('[RAFT56] the wait before a retry doubles up to a limit, and starts over after a timely response', () => {
+  const { reads, asked, read, grant } = bench();
+  const ticksToRetry = (): number => {
+    const { length } = asked;
+    let ticks = 0;
+    for (; asked.length === length && ticks < 100; ticks += 1) reads.tick();
+    return ticks;
+  };
+  read('a');
+  reads.ask();
+  assert.deepEqual(Array.from({ length: 5 }, ticksToRetry), [2, 4, 8, 16, 16]);
+  read('b');
+  grant(0, 1);
+  assert.equal(ticksToRetry(), 16);
+  grant(asked.length - 1, 1);
+  read('c');
+  reads.ask();
+  assert.equal(ticksToRetry(), 2);
+});
+
+test('[RAFT56] retries do not fill the queue of a leader that delivers one message per tick', async () => {
+  // A request makes the leader queue a heartbeat, an append and its response.
+  const queue: (Uint8Array | undefined)[] = [];
+  const reads = new Reads({
+    raftId: () => 7n,
+    firstRequest: 100n,
+    retryTicks: 2,
+    ask: (context) => queue.push(undefined, undefined, context),
+  });
+  let longest = 0;
+  let answered = 0;
+  for (let ticks = 0; ticks < 300; ticks += 1) {
+    void reads.wait(FOR_EVER).then(() => (answered += 1));
+    reads.ask();
+    longest = Math.max(longest, queue.length);
+    const context = queue.shift();
+    if (context !== undefined) reads.grant(context, 1);
+    reads.applied(1);
+    reads.tick();
+  }
+  await turn();
+  assert.ok(longest < 10, `the queue had ${longest} messages`);
+  assert.ok(answered > 290, `${answered} reads were answered`);
 });
 
 test('answers to others, and to other lives of this member, are not heeded', async () => {

@@ -4,7 +4,14 @@
  * A request to the leader covers all reads that began before it was sent. One request is in flight
  * at a time, and reads that begin meanwhile share the next. If a request or response is lost, as
  * when the leader fails, it is retried with a new context.
+ *
+ * Retries back off, because the response may only be late. Each request makes the leader send up to
+ * three messages, and a Docker manager sends a member one at a time. Frequent retries would fill
+ * that queue faster than a slow member empties it.
  */
+
+/** How many times longer than the first a wait for a response can get. */
+const BACKOFF_MAX = 8;
 
 /** The member stopped before the read could be answered. */
 export class ReadsEnded extends Error {
@@ -20,7 +27,7 @@ export type ReadsOptions = {
   readonly raftId: () => bigint;
   /** The base of the request counter, which must differ between a member's runs. */
   readonly firstRequest: bigint;
-  /** An unanswered request is retried after this many ticks. */
+  /** An unanswered request is first retried after this many ticks. */
   readonly retryTicks: number;
   /** Sends a request to the leader, if there is one. */
   readonly ask: (context: Uint8Array) => void;
@@ -43,6 +50,8 @@ export class Reads {
   #request: bigint;
   /** Ticks since then; undefined once it was answered. */
   #unansweredTicks: number | undefined;
+  /** Doubles with each retry, until a request is answered before the next is sent. */
+  #backoff = 1;
   #ended = false;
 
   constructor(options: ReadsOptions) {
@@ -97,7 +106,9 @@ export class Reads {
   tick(): void {
     if (this.#unansweredTicks === undefined) return;
     this.#unansweredTicks += 1;
-    if (this.#unansweredTicks >= this.#options.retryTicks) this.askAgain();
+    if (this.#unansweredTicks < this.#options.retryTicks * this.#backoff) return;
+    this.#backoff = Math.min(2 * this.#backoff, BACKOFF_MAX);
+    this.askAgain();
   }
 
   /** Retries the request in flight, which is lost or unknown to a new leader. */
@@ -116,6 +127,7 @@ export class Reads {
       this.#waiting.delete(waiter);
       this.#granted.set(waiter, index);
     }
+    if (request === this.#request) this.#backoff = 1;
     const isAnswered = request === this.#request || this.#waiting.size === 0;
     if (isAnswered) this.#unansweredTicks = undefined;
   }
