@@ -78,10 +78,9 @@ test('of many messages in one call each counts when it comes', async () => {
 });
 
 test('a member that came while this one was away is met, and can be answered and voted for', async () => {
-  const { received, healthy, members, call } = bench();
+  const { received, members, call } = bench();
   const caller = { ...CALLER, nodeId: 'n5', listensAt: '10.0.0.5:2377' };
   const vote = Message.create({ type: MessageType.MsgVote, to: 1n, from: 5n });
-  healthy.add(5n);
   await call('ProcessRaftMessage', { message: { ...vote, to: 3n } }, caller);
   assert.equal(members.length, 2);
   await call('ProcessRaftMessage', { message: vote }, caller);
@@ -124,7 +123,21 @@ test('a proposal, and a message for another member, are ignored', async () => {
   assert.deepEqual(received, []);
 });
 
-test('a vote is given only to a member that can be reached', async () => {
+test("[RAFT57] a Skein manager's vote request is delivered without a health check", async () => {
+  const { received, call } = bench();
+  const caller = { ...CALLER, listensAt: '10.0.0.2:2377' };
+  const types = [MessageType.MsgPreVote, MessageType.MsgVote];
+  for (const type of types) {
+    const message = Message.create({ type, to: 1n, from: 2n });
+    await call('ProcessRaftMessage', { message }, caller);
+  }
+  assert.deepEqual(
+    received.map(({ type }) => type),
+    types,
+  );
+});
+
+test("[RAFT57] a Docker manager's vote request is delivered only if it is a member that can be reached", async () => {
   const { received, send, healthy } = bench();
   for (const type of [MessageType.MsgVote, MessageType.MsgPreVote]) {
     healthy.clear();

@@ -32,14 +32,16 @@ const isVote = ({ type }: Message): boolean =>
   type === MessageType.MsgVote || type === MessageType.MsgPreVote;
 
 /** Whether a message is addressed to this member and is allowed from a peer. */
-async function isWelcome(receiver: Receiver, message: Message): Promise<boolean> {
+async function isWelcome(receiver: Receiver, message: Message, sender: Sender): Promise<boolean> {
   if (message.to !== receiver.raftId()) return false;
   // Only the leader proposes.
   if (message.type === MessageType.MsgProp) return false;
   if (!isVote(message)) return true;
-  // An unreachable candidate would be a useless leader.
-  const known = receiver.members().some(({ raftId }) => raftId === message.from);
-  return known && (await receiver.isHealthy(message.from));
+  if (!receiver.members().some(({ raftId }) => raftId === message.from)) return false;
+  // An unreachable candidate would be a useless leader. A Skein manager's pre-vote rules that out, and a
+  // check would double the round trips that must fit into its election timeout (RAFT57).
+  const isSkein = sender.listensAt !== undefined;
+  return isSkein || (await receiver.isHealthy(message.from));
 }
 
 /** A message's sender, as identified by the connection. */
@@ -84,7 +86,7 @@ export async function take(
     known.addr !== reachableAddress(listensAt, sender.remoteAddress);
   if (hasMoved && (await receiver.isCopy(known, listensAt))) throw stillRuns(known);
   meetSender(receiver, message, sender);
-  if (!(await isWelcome(receiver, message))) {
+  if (!(await isWelcome(receiver, message, sender))) {
     const { type, from, to } = message;
     log.debug({ type, from: from.toString(16), to: to.toString(16) }, 'ignored a raft message');
     return;
