@@ -706,11 +706,7 @@ test('[LEASE16] a node whose host shuts down closes its fence at once, and keeps
 
 test('[LEASE17] a stop that lasts is a problem before the fence closes', async () => {
   const { cluster, lab, home } = await armed({ after: 30 });
-  await cluster.write((tx) => {
-    const node = tx.nodes.get(home.engine.id) ?? assert.fail();
-    const restarting = { state: NodeStatusState.DISCONNECTED, message: NODE_MESSAGE.restarting };
-    tx.nodes.update({ ...node, status: { ...node.status, ...restarting } });
-  });
+  await announceRestart(lab, home);
   assert.equal(lab.problems(), '');
   await cluster.pass(16);
   assert.match(
@@ -726,11 +722,7 @@ test('[LEASE17] a stop also warns of the fence if the volume cannot fail over', 
     runner.pullError = () => 'connection refused';
   }
   await cluster.pass(40);
-  await cluster.write((tx) => {
-    const node = tx.nodes.get(home.engine.id) ?? assert.fail();
-    const restarting = { state: NodeStatusState.DISCONNECTED, message: NODE_MESSAGE.restarting };
-    tx.nodes.update({ ...node, status: { ...node.status, ...restarting } });
-  });
+  await announceRestart(lab, home);
   await cluster.pass(16);
   assert.match(
     lab.problems(),
@@ -747,6 +739,13 @@ function answerWithoutDaemons({ cluster }: Lab, isApplied = true): readonly stri
   };
   return renewed;
 }
+
+const announceRestart = ({ cluster }: Lab, { engine }: JobRunner): Promise<void> =>
+  cluster.write((tx) => {
+    const node = tx.nodes.get(engine.id) ?? assert.fail();
+    const restarting = { state: NodeStatusState.DISCONNECTED, message: NODE_MESSAGE.restarting };
+    tx.nodes.update({ ...node, status: { ...node.status, ...restarting } });
+  });
 
 /** Only the daemon stops: it reaches nobody, and its containers keep running. */
 function stopDaemon(lab: Lab, { engine }: JobRunner): void {
@@ -772,6 +771,26 @@ test('[LEASE18] [LEASE20] a volume stays while its writer runs, with a problem t
   lab.revive(home);
   await lab.ready();
   assert.deepEqual([cluster.wanted('db')[0]?.id, lab.problems()], [task?.id, '']);
+});
+
+test('[LEASE20] a running writer keeps the other volumes of its group too', async () => {
+  const { cluster, lab, home } = await open({ also: 'logs' });
+  for (const name of ['data', 'logs']) await lab.set({ name });
+  await lab.ready();
+  await cluster.pass(5);
+  cluster.stage.leader().leaseOffer = async (_, { volume }) =>
+    volume === 'data' ? async () => true : undefined;
+  stopDaemon(lab, home);
+  await lab.waits(/^standby-stale: .*\nstandby-stale: .*$/);
+});
+
+test('[LEASE17] [LEASE20] a long stop of the daemon announces no failover while its writer runs', async () => {
+  const { cluster, lab, home } = await armed({ after: 30 });
+  answerWithoutDaemons(lab);
+  await announceRestart(lab, home);
+  cluster.stage.leader().leases.sync = () => Promise.reject(new Error('the daemon is stopped'));
+  await cluster.pass(16);
+  assert.match(lab.problems(), /^standby-stale: .*$/);
 });
 
 for (const maxLoss of [900, 120]) {

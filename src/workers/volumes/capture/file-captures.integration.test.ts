@@ -16,7 +16,7 @@ import {
   pendingLogOf,
   writersRecordOf,
 } from '../../../shared/host/docker/written-files.ts';
-import { fileVolumeName } from '../../../shared/model/data/file-volumes.ts';
+import { fileVolumeName, parseFileVolume } from '../../../shared/model/data/file-volumes.ts';
 import { FileCaptures } from './file-captures.ts';
 import { UnpausedWriterError } from './pause.ts';
 
@@ -66,6 +66,15 @@ test('[DOC158] a backup has the file with its mode, or a restored one that no ta
   assert.deepEqual(fs.readdirSync(dataPath), []);
   fs.writeFileSync(join(dataPath, 'app.db'), 'restored');
   assert.equal(textOf(await capture('')), 'restored');
+});
+
+test("[DOC158] a file's name in its backup is a plain name, whatever its path", () => {
+  for (const [file, base] of [
+    ['./a/b.db', 'b.db'],
+    ['./a b', 'a_b'],
+    ['./...', 'file'],
+  ] as const)
+    assert.deepEqual(parseFileVolume(fileVolumeName('shop', file)), { stack: 'shop', base });
 });
 
 for (const mode of ['wal', 'delete']) {

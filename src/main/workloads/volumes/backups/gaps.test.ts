@@ -17,6 +17,7 @@ import {
 } from '../../../../shared/wire/gen/types.ts';
 import { VolumeAbilities } from '../../../../shared/wire/gen/volume_jobs.ts';
 import {
+  StackCoverage,
   VolumeMode,
   VolumeRecord,
   VolumeRecordState,
@@ -363,4 +364,8 @@ test('[BIND17] a file is no problem if it is unwritten, read-only or may be lost
   ])
     assert.equal(await fileProblems(await withBlock(), options), '');
   assert.equal(await fileProblems(await withBlock({})), '');
+  const lab = await withBlock();
+  const coverage = StackCoverage.create({ expendable: true });
+  await lab.write((tx) => updatePolicy(tx, stackPolicyName('shop'), { coverage }, lab.env.newId));
+  assert.equal(await fileProblems(lab), '');
 });
