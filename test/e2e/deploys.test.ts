@@ -15,7 +15,6 @@ import { DockerEngine, whyNoEngine } from '../support/dockerd.ts';
 import { HttpsClient, type Site } from '../support/https-client.ts';
 import { imagesDirectory, whyNoImages } from '../support/images.ts';
 import { LabNetwork } from '../support/lab-network.ts';
-import { longTest } from '../support/long.ts';
 import { missingCommands } from '../support/run.ts';
 import { skeinCommand } from '../support/skein-command.ts';
 import { Swarm } from '../support/swarm.ts';
@@ -156,7 +155,7 @@ describe("the README's file", { skip }, () => {
 
   after(() => undo[Symbol.dispose]());
 
-  longTest('[SVC70] a good release fails no request', async () => {
+  test('[SVC70] a good release fails no request', async () => {
     const { code, stderr } = await deployInUse('setTimeout(() => server.listen(8000), 1000)');
     assert.equal(code, 0, stderr);
     assert.doesNotMatch(stderr, /Warning: shop_web/);
@@ -183,16 +182,13 @@ describe("the README's file", { skip }, () => {
       /starting: waiting for port 8000.*no port/,
     ],
   ] as const) {
-    longTest(
-      `[SVC70] [DOC95] a release that ${what} is rolled back, and fails no request`,
-      async () => {
-        // Only --verbose has the states of the task.
-        const flags = what === 'never listens' ? ['--verbose'] : [];
-        const { code, stdout, stderr, isCut } = await deployInUse(program, more, flags);
-        assert.deepEqual([code, stdout, isCut], [5, '', false], stderr);
-        assert.match(stderr, reason);
-      },
-    );
+    test(`[SVC70] [DOC95] a release that ${what} is rolled back, and fails no request`, async () => {
+      // Only --verbose has the states of the task.
+      const flags = what === 'never listens' ? ['--verbose'] : [];
+      const { code, stdout, stderr, isCut } = await deployInUse(program, more, flags);
+      assert.deepEqual([code, stdout, isCut], [5, '', false], stderr);
+      assert.match(stderr, reason);
+    });
   }
 
   test('[EDG60] with a volume the old task stops first, and an event stream fails no request', async () => {
@@ -200,20 +196,7 @@ describe("the README's file", { skip }, () => {
     assert.deepEqual([code, isCut], [0, true], stderr);
   });
 
-  test("[RUN1] [RUN2] [RUN3] a run has the service's settings, and passes on input, output and exit code", async () => {
-    const script = 'echo "$WORD $K"; wc -c; touch /data/file; exit 7';
-    const { child, result } = start('run', '-i', '-e', 'K={{.a', 'web', '--', 'sh', '-c', script);
-    child.stdin.end(Buffer.alloc(3_000_000));
-    const { code, stdout, stderr } = await result();
-    assert.deepEqual([code, stdout], [7, 'stored {{.a\n3000000\n'], stderr);
-    assert.match(stderr, /Note: \/data is read-only.*Read-only file system/s);
-    const absent = await skein('run', '--entrypoint=/absent', 'web');
-    assert.equal(absent.code, 125);
-    assert.match(absent.stderr, /cannot run a command in shop_web: .*\/absent/);
-    await noRunIsLeft();
-  });
-
-  longTest('[RUN3] a slow reader gets all output', async () => {
+  test('[RUN3] a slow reader gets all output', async () => {
     const { child, result } = start('run', 'web', '--', 'head', '-c', '4000000', '/dev/zero');
     await once(child.stdout, 'readable');
     await sleep(3000);
@@ -221,7 +204,7 @@ describe("the README's file", { skip }, () => {
     assert.deepEqual([code, stdout.length], [0, 4_000_000], stderr);
   });
 
-  longTest('[RUN1] --build runs the working tree, here in a terminal', async () => {
+  test('[RUN1] --build runs the working tree, here in a terminal', async () => {
     write(
       'app.js',
       "require('node:fs').writeFileSync('/data/file', ''); console.log(`${process.stdout.isTTY}`)",
@@ -230,49 +213,43 @@ describe("the README's file", { skip }, () => {
     assert.deepEqual([code, stdout], [0, 'true\r\n'], stderr);
   });
 
-  longTest(
-    '[RUN3] [RUN4] only a detached run outlives its client and a restart of its node',
-    async () => {
-      const waits = ['web', '--', 'sh', '-c', 'trap "exit 0" TERM; echo begun; sleep 900 & wait'];
-      const name = (await skein('run', '--detach', ...waits)).stdout.trim();
-      const running = () => engine.docker('ps', '--format={{.Names}}', '--filter=name=-run-');
-      const detached = await running();
-      assert.ok(detached.startsWith(`${name}.`), detached);
-      const removeRun = async (): Promise<unknown> => {
-        const { services } = await swarm.control.ListServices({
-          filters: { namePrefixes: ['shop_web-run-'] },
-        });
-        return swarm.control.RemoveService({
-          serviceId: services.find(({ spec }) => spec.annotations.name !== name)?.id ?? '',
-        });
-      };
-      for (const end of [removeRun, undefined, () => node.kill().then(() => node.start())]) {
-        const { child, result } = start('run', ...waits);
-        await once(child.stdout, 'readable');
-        const ended = result();
-        await (end?.() ?? child.kill('SIGKILL'));
-        assert.equal((await ended).code, end === undefined ? null : 125);
-        await until('the command is stopped', WAIT_MS, async () => (await running()) === detached);
-      }
-      await engine.docker('stop', detached);
-      await noRunIsLeft();
-      assert.match((await skein('logs', name)).stdout, /begun/);
-    },
-  );
+  test('[RUN3] [RUN4] only a detached run outlives its client and a restart of its node', async () => {
+    const waits = ['web', '--', 'sh', '-c', 'trap "exit 0" TERM; echo begun; sleep 900 & wait'];
+    const name = (await skein('run', '--detach', ...waits)).stdout.trim();
+    const running = () => engine.docker('ps', '--format={{.Names}}', '--filter=name=-run-');
+    const detached = await running();
+    assert.ok(detached.startsWith(`${name}.`), detached);
+    const removeRun = async (): Promise<unknown> => {
+      const { services } = await swarm.control.ListServices({
+        filters: { namePrefixes: ['shop_web-run-'] },
+      });
+      return swarm.control.RemoveService({
+        serviceId: services.find(({ spec }) => spec.annotations.name !== name)?.id ?? '',
+      });
+    };
+    for (const end of [removeRun, undefined, () => node.kill().then(() => node.start())]) {
+      const { child, result } = start('run', ...waits);
+      await once(child.stdout, 'readable');
+      const ended = result();
+      await (end?.() ?? child.kill('SIGKILL'));
+      assert.equal((await ended).code, end === undefined ? null : 125);
+      await until('the command is stopped', WAIT_MS, async () => (await running()) === detached);
+    }
+    await engine.docker('stop', detached);
+    await noRunIsLeft();
+    assert.match((await skein('logs', name)).stdout, /begun/);
+  });
 
-  longTest(
-    '[DOC96] a release that accepts connections and does not speak HTTP is rolled back',
-    async () => {
-      const { code, stdout, stderr } = await deploy(
-        "server.on('connection', (socket) => socket.destroy()).listen(8000)",
-        SHORT_TIMEOUT + WITH_VOLUME,
-      );
-      assert.deepEqual([code, stdout], [5, ''], stderr);
-      assert.match(stderr, /start timeout: port 8000 replied to no HTTP request/);
-    },
-  );
+  test('[DOC96] a release that accepts connections and does not speak HTTP is rolled back', async () => {
+    const { code, stdout, stderr } = await deploy(
+      "server.on('connection', (socket) => socket.destroy()).listen(8000)",
+      SHORT_TIMEOUT + WITH_VOLUME,
+    );
+    assert.deepEqual([code, stdout], [5, ''], stderr);
+    assert.match(stderr, /start timeout: port 8000 replied to no HTTP request/);
+  });
 
-  longTest("[EDG61] a release that drops only the proxy's requests is rolled back", async () => {
+  test("[EDG61] a release that drops only the proxy's requests is rolled back", async () => {
     const { code, stdout, stderr } = await deploy(
       `server.prependListener('request', ({ headers, socket }) => headers['x-forwarded-host'] && socket.destroy());
        server.listen(8000)`,

@@ -10,7 +10,6 @@ import { BuildMachine, type ENGINES } from '../support/build-machine.ts';
 import { whyNoDockerPlugins } from '../support/docker-plugins.ts';
 import { whyNoEngine } from '../support/dockerd.ts';
 import { Lab } from '../support/lab.ts';
-import { longTest } from '../support/long.ts';
 import { run } from '../support/run.ts';
 import { skeinCommand } from '../support/skein-command.ts';
 import { until } from '../support/until.ts';
@@ -61,23 +60,14 @@ async function setUp(lab: Lab, kind: keyof typeof ENGINES) {
   return { machine, command, calls, hold, edit, build, skein, names, assertPushes };
 }
 
-test('[IMG45] a changed image is sent without "docker save"', { skip }, async () => {
-  using lab = new Lab();
-  const { build, skein, assertPushes } = await setUp(lab, 'classic');
-  await build();
-  assert.equal((await skein('image push app')).reads, 'save');
-  await build();
-  await assertPushes('1 of 2');
-});
-
 for (const kind of ['classic', 'containerd', '20.10'] as const) {
-  longTest(`single layers from an engine: ${kind}`, { skip }, async (t) => {
+  test(`single layers from an engine: ${kind}`, { skip }, async (t) => {
     using lab = new Lab();
     const site = await setUp(lab, kind);
     const { machine, build, skein, names, assertPushes } = site;
     const services = async () => (await lab.swarm.control.ListServices({})).services;
     await build();
-    await skein('image push app');
+    assert.equal((await skein('image push app')).reads, 'save');
 
     await t.test(
       '[IMG45] a push sends only the changed layer, and no layer if only the config has changed',

@@ -3,7 +3,15 @@
  * reads no warning, and keeps every key in the project's directory. It changes something only when a command fails.
  */
 import assert from 'node:assert/strict';
-import { mkdtempDisposableSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { once } from 'node:events';
+import {
+  existsSync,
+  mkdtempDisposableSync,
+  readdirSync,
+  readFileSync,
+  writeFileSync,
+} from 'node:fs';
+import { type IncomingMessage, request } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
@@ -79,7 +87,7 @@ services:
     volumes: ["state:/data", ".:/site:ro"]
     secrets: [key]
     configs: [settings]
-    healthcheck: { test: ': \${CHECK}; ${FAIL_IF_BROKEN}', interval: 1s, retries: 1 }
+    healthcheck: { test: ': \${CHECK}; ${FAIL_IF_BROKEN}', interval: 4s, retries: 1 }
     x-skein:
       routes:
         - { host: shop.example.com, port: 8000, auth: { basic: staff }, headers: { X-Key: "\${ROUTE_HEADER}" } }
@@ -104,7 +112,7 @@ configs:
 `;
 
 /** The pause keeps the build in the process list. */
-const DOCKERFILE = 'FROM nginx:stable-alpine\nARG KEY\nRUN sleep 1\nCOPY . /app\n';
+const DOCKERFILE = 'FROM busybox\nARG KEY\nRUN sleep 1\nCOPY . /app\n';
 
 /** The stand-in for S3, and a command line as the user has typed it. */
 const OWN_PROCESSES = /rclone.serve|run.--detach/;
@@ -160,20 +168,44 @@ class Script {
   }
 }
 
+/** Leads from a socket to the manager's HTTP listener, which is on the server's loopback address. */
+const RELAY = `net.createServer((client) => stream.pipeline(client, net.connect(7950, '127.0.0.1'), client, () => {})).listen('/run/viewer.sock')`;
+
 /** Requests to the manager's HTTP listener with a viewer's token. */
 class Viewer {
-  readonly #server: SshHost;
+  readonly #socketPath: string;
+  readonly #token: string;
 
-  constructor(server: SshHost) {
-    this.#server = server;
+  private constructor(socketPath: string, token: string) {
+    this.#socketPath = socketPath;
+    this.#token = token;
   }
 
-  /** A stream is read for `seconds`. */
+  static async open(server: SshHost, token: string): Promise<Viewer> {
+    await server.sh('"$1" -e "$2" >/dev/null 2>&1 &', process.execPath, RELAY);
+    const socketPath = server.pathOf('/run/viewer.sock');
+    await until('the relay listens', WAIT_MS, () => existsSync(socketPath));
+    return new Viewer(socketPath, token);
+  }
+
+  /** The path, the response's body and its status. A stream is read for `seconds` after its headers. */
   async read(path: string, body?: object, seconds = 60): Promise<string> {
-    const data = body === undefined ? [] : ['--json', JSON.stringify(body)];
-    const options = ['-sN', '-H@viewer', `-m${seconds}`, '-w\n%{http_code}', ...data];
-    const { stdout } = await this.#server.try('curl', ...options, `127.0.0.1:7950${path}`);
-    return `${path} ${stdout}`;
+    const { promise, resolve, reject } = Promise.withResolvers<IncomingMessage>();
+    const headers = {
+      host: '127.0.0.1:7950',
+      authorization: `Bearer ${this.#token}`,
+      'content-type': 'application/json',
+    };
+    const method = body === undefined ? 'GET' : 'POST';
+    request({ socketPath: this.#socketPath, path, method, headers, agent: false }, resolve)
+      .on('error', reject)
+      .end(JSON.stringify(body));
+    const response = await promise;
+    let text = '';
+    response.setEncoding('utf8').on('data', (chunk: string) => (text += chunk));
+    using _ = setTimeout(() => response.destroy(), seconds * 1000);
+    await once(response, 'close');
+    return `${path} ${text}\n${response.statusCode}`;
   }
 
   async list(kind: string): Promise<{ id: string }[]> {
@@ -242,7 +274,12 @@ const WITHOUT_OBJECT = new Set(['/api/Control/GetVolume', '/api/Metrics/ScrapeTa
 test('[TOK3] [VAL2] no secret leaks by default', { skip: whyNoLaptop() }, async () => {
   using undo = new Undo();
   using directory = mkdtempDisposableSync(join(tmpdir(), 'skein-leaks-'));
-  const lab = await bootGuideLab(undo, 1, {}, { bootServer: bareServerWith(), images: ['nginx'] });
+  const lab = await bootGuideLab(
+    undo,
+    1,
+    {},
+    { bootServer: bareServerWith(), images: ['busybox'] },
+  );
   const { laptop, webhook } = lab;
   const [server = assert.fail()] = lab.servers;
   const keys = {
@@ -269,7 +306,7 @@ test('[TOK3] [VAL2] no secret leaks by default', { skip: whyNoLaptop() }, async 
   // Written by the host itself, so that no command line of the test has them.
   await server.sh(`skein token create ana --role viewer -q >token
     sed 's/^/Authorization: Bearer /' token >viewer`);
-  const viewer = new Viewer(server);
+  const viewer = await Viewer.open(server, (await server.sh('cat token')).trim());
   await server.write('watch.json', JSON.stringify(WATCH_ALL));
   await server.sh(
     'curl -sN -H@viewer --json @watch.json 127.0.0.1:7950/api/Watch/Watch >watched 2>&1 &',
@@ -280,7 +317,7 @@ test('[TOK3] [VAL2] no secret leaks by default', { skip: whyNoLaptop() }, async 
   await script.run('skein backup create shop_data');
   await script.run("skein run --detach db -- sh -c 'sleep 600; :' marked-run");
   const sent = await server.sh('docker exec $(docker ps -qf name=shop_web) tar -c /site | cat -v');
-  assert.match(sent, /FROM nginx/);
+  assert.match(sent, /FROM busybox/);
   // Gives the services a previous spec.
   await script.run('skein service update --detach --label-add changed=yes shop_db');
   await script.try('skein cluster backup ~/plain.backup');

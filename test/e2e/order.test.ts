@@ -7,7 +7,6 @@ import { after, before, describe, test } from 'node:test';
 import { NodeStatusState } from '../../src/shared/wire/gen/types.ts';
 import { type DockerEngine, whyNoEngine } from '../support/dockerd.ts';
 import { Lab } from '../support/lab.ts';
-import { longTest } from '../support/long.ts';
 import { processesOf } from '../support/processes.ts';
 import { type Finished, tryRunIn } from '../support/run.ts';
 import { until } from '../support/until.ts';
@@ -36,7 +35,7 @@ services:
     healthcheck: { test: [CMD, grep, -q, answers, ${directory}/log], interval: 200ms, retries: 1000 }
 `;
 
-longTest(
+test(
   'services start once what they wait for is healthy or has completed',
   { timeout: 300_000 },
   async () => {
@@ -158,7 +157,7 @@ describe('containers start after their dependencies', { skip: whyNoEngine() ?? f
     assert.equal(removed.code, 0, removed.stderr);
   }
 
-  longTest('on a stock Docker Engine', { timeout: 300_000 }, async () => {
+  test('on a stock Docker Engine', { timeout: 300_000 }, async () => {
     const { engine } = await lab.startEngine('engine');
     const { worker } = (await lab.swarm.cluster()).rootCa.joinTokens;
     await engine.docker('swarm', 'join', '--token', worker, lab.address);

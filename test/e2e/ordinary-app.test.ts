@@ -4,60 +4,30 @@ import { test } from 'node:test';
 import { COMPOSE_DIRECTORY, hasCompose, NO_COMPOSE } from '../compose/docker-compose.ts';
 import { WAIT_MS } from '../support/hosts.ts';
 import { LabNetwork } from '../support/lab-network.ts';
-import { bootLaptop, type Laptop, SETUP, whyNoLaptop } from '../support/laptop.ts';
-import { longTest, RUNS_LONG } from '../support/long.ts';
+import { bootLaptop, SETUP, whyNoLaptop } from '../support/laptop.ts';
 import { copyApp, overrideServices, setRelease } from '../support/ordinary-app/app.ts';
 import { Visitors } from '../support/ordinary-app/visitors.ts';
-import type { SshHost } from '../support/ssh-hosts.ts';
 import { Undo } from '../support/undo.ts';
 import { until } from '../support/until.ts';
 
 const DEPLOY = ['stack', 'deploy', '--strict', '--resolve-image=never', '-c', 'app/compose.yaml'];
 const SCALED = ['-c', 'app/compose.override.yaml'];
 
-async function setUpFromFile({ laptop }: Laptop, servers: readonly SshHost[]): Promise<void> {
-  const lines = servers.map(
-    ({ address }, index) =>
-      `  ssh://root@${address}: { role: ${index === 0 ? 'manager' : 'worker'} }\n`,
-  );
-  async function apply(
-    listed: readonly string[],
-    expected: number,
-    ...flags: readonly string[]
-  ): Promise<string> {
-    await laptop.write('cluster.yaml', `name: prod\nservers:\n${listed.join('')}`);
-    const { code, stdout, stderr } = await laptop.try(
-      './skein',
-      'cluster',
-      'apply',
-      ...SETUP,
-      ...flags,
-    );
-    assert.equal(code, expected, stderr + stdout);
-    return stderr + stdout;
-  }
-  assert.match(await apply(lines, 1, '--yes'), /add --create/);
-  assert.match(await apply(lines, 1, '--create', '--dry-run'), /^Create the empty cluster/);
-  assert.match(await apply(lines, 0, '--create', '--yes'), /Create the empty cluster/);
-  assert.match(await apply(lines.slice(0, -1), 1, '--yes'), /node h3 .*\n +skein node retire /);
-  assert.equal(await apply(lines.toReversed(), 0), 'Cluster prod matches cluster.yaml.\n');
-}
-
 const skip = whyNoLaptop();
 
 test('the ordinary application serves every upload through every node', { skip }, async (t) => {
   using undo = new Undo();
-  const lab = await bootLaptop(undo, new LabNetwork(undo), {
+  const { laptop, addServer, skein, describe } = await bootLaptop(undo, new LabNetwork(undo), {
     stack: 'app',
     images: ['node', 'nginx'],
   });
-  const { laptop, addServer, skein, describe } = lab;
   const servers = await Promise.all(
     ['h1', 'h2', 'h3'].map((name) => addServer(name, 'postgres', 'redis')),
   );
-  await t.test('[CFL1] [CFL2] [CFL4] the cluster is set up from a file', () =>
-    setUpFromFile(lab, servers),
-  );
+  for (const [index, { address }] of servers.entries()) {
+    const command = index === 0 ? ['cluster', 'init'] : ['node', 'add'];
+    await skein(...command, `ssh://root@${address}`, ...SETUP);
+  }
   await copyApp(laptop);
   await skein(...DEPLOY);
   await using visitors = new Visitors(servers.map(({ address }) => address));
@@ -117,48 +87,44 @@ test('the ordinary application serves every upload through every node', { skip }
   const home = async (): Promise<string> =>
     (await skein('volume', 'ls', '--filter=name=app_uploads', '--format={{.Node}}')).trim();
 
-  if (RUNS_LONG)
-    await step('a deploy of one replica does not wait for the busy worker', 1, () =>
-      deployWhileBusy(),
-    );
+  await step('a deploy of one replica does not wait for the busy worker', 1, () =>
+    deployWhileBusy(),
+  );
   await step('scaling the API to three replicas in the file fails no upload', 3, async () => {
     await overrideServices(laptop, { api: { scale: 3 } });
     await withoutFailures(() => skein(...DEPLOY, ...SCALED, '--yes'));
   });
-  if (RUNS_LONG) {
-    await step('a deploy of three replicas does not wait either, and fails no upload', 3, () =>
-      withoutFailures(() => deployWhileBusy(...SCALED)),
-    );
-    await step(
-      'draining the node with the uploads moves them, and all are still served',
-      3,
-      async () => {
-        const node = await home();
-        await skein('node', 'drain', node);
-        assert.notEqual(await home(), node);
-      },
-    );
-    await step('scaling the API back to one replica fails no upload', 1, () =>
-      withoutFailures(() => skein('service', 'scale', 'app_api=1')),
-    );
-  }
+  await step('a deploy of three replicas does not wait either, and fails no upload', 3, () =>
+    withoutFailures(() => deployWhileBusy(...SCALED)),
+  );
+  await step(
+    'draining the node with the uploads moves them, and all are still served',
+    3,
+    async () => {
+      const node = await home();
+      await skein('node', 'drain', node);
+      assert.notEqual(await home(), node);
+    },
+  );
+  await step('scaling the API back to one replica fails no upload', 1, () =>
+    withoutFailures(() => skein('service', 'scale', 'app_api=1')),
+  );
 
   await visitors.stop();
   await visitors.assertServed();
   await visitors.assertProcessed();
-  if (RUNS_LONG)
-    await t.test('the nightly job is a job, and counts the uploads', async () => {
-      assert.match(await skein('service', 'ls', '--filter=name=app_report'), /replicated.job/);
-      await skein('service', 'restart', 'app_report');
-      const reports = await visitors.request<[string][]>('/api/reports');
-      assert.deepEqual(reports.at(-1), [String((await visitors.processed()).size)]);
-    });
+  await t.test('the nightly job is a job, and counts the uploads', async () => {
+    assert.match(await skein('service', 'ls', '--filter=name=app_report'), /replicated.job/);
+    await skein('service', 'restart', 'app_report');
+    const reports = await visitors.request<[string][]>('/api/reports');
+    assert.deepEqual(reports.at(-1), [String((await visitors.processed()).size)]);
+  });
   assert.equal(await skein('problems', '--format=json'), '');
 });
 
 const noCompose = skip ?? (!hasCompose() && NO_COMPOSE);
 
-longTest('the ordinary application runs under Docker Compose', { skip: noCompose }, async () => {
+test('the ordinary application runs under Docker Compose', { skip: noCompose }, async () => {
   using undo = new Undo();
   const images = ['node', 'nginx', 'postgres', 'redis'];
   const { laptop } = await bootLaptop(undo, new LabNetwork(undo), { stack: 'app', images });

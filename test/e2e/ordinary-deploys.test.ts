@@ -2,15 +2,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { isOrderLine } from '../../src/shared/client/deploy/plan/order-line.ts';
-import { buildBinary, lastRelease } from '../chaos/real/lab/cache.ts';
 import { WAIT_MS } from '../support/hosts.ts';
 import { LabNetwork } from '../support/lab-network.ts';
-import { bootLaptop, type Laptop, SETUP, whyNoLaptop } from '../support/laptop.ts';
-import { RUNS_LONG } from '../support/long.ts';
+import { bootLaptop, SETUP, whyNoLaptop } from '../support/laptop.ts';
 import { copyApp, setFrontRelease, setRelease } from '../support/ordinary-app/app.ts';
 import { Visitors } from '../support/ordinary-app/visitors.ts';
-import { TEST_BINARY } from '../support/skein-command.ts';
-import type { SshHost } from '../support/ssh-hosts.ts';
 import { Undo } from '../support/undo.ts';
 import { until } from '../support/until.ts';
 
@@ -31,26 +27,12 @@ type Variant = {
   readonly hasVolume: boolean;
   /** Default: all of `RELEASES`. */
   readonly releases?: readonly string[];
-  /** The last release sets up the cluster and deploys first. */
-  readonly isUpgraded?: boolean;
 };
 
 /** A worker that the rollback stops before it handles SIGTERM would use its whole grace period of ten minutes. */
 const SHORT_GRACE = 'stop_grace_period: 10s';
 
-/** The stack has a route, a built server with `expose`, a built worker without data, and databases with volumes. */
-const UPGRADED: Variant = {
-  title: 'one replica with expose, after an upgrade from the last release',
-  override: `
-    api: { volumes: !reset [], expose: [8000] }
-    worker: { volumes: !reset [], ${SHORT_GRACE} }`,
-  replicas: 1,
-  hasVolume: false,
-  releases: ['good', 'crashing'],
-  isUpgraded: true,
-};
-
-const LONG_VARIANTS: readonly Variant[] = [
+const VARIANTS: readonly Variant[] = [
   {
     title: 'one replica without a volume',
     // Without a port it would stop first, and a rollback to the slow release can take longer than requests wait.
@@ -77,44 +59,16 @@ const FILES = ['-c', 'app/compose.yaml', '-c', 'app/compose.override.yaml'];
 /** There is no registry. */
 const DEPLOY = ['stack', 'deploy', '--resolve-image=never', ...FILES];
 
-/** Replaces the laptop's `skein`, which is also the package that the servers get. */
-const installClient = (laptop: SshHost, binary: string): Promise<string> =>
-  laptop.sh('install "$1" skein', binary);
-
-/** Each service as it is stored, with its version, and the start of each container, including those of jobs. */
-async function snapshot({ skein }: Laptop, servers: readonly SshHost[]): Promise<object> {
-  const ids = (await skein('service', 'ls', '--quiet')).trim().split('\n');
-  const services = (await skein('service', 'inspect', '--format=json', ...ids)).trim().split('\n');
-  const containers = 'docker inspect -f "{{.Name}} {{.State.StartedAt}}" $(docker ps -aq) | sort';
-  return {
-    services: services.map((line): unknown => JSON.parse(line)),
-    containers: await Promise.all(servers.map((server) => server.sh(containers))),
-  };
-}
-
-async function upgradeAndDeployUnchanged(lab: Laptop, servers: readonly SshHost[]): Promise<void> {
-  // The same client prints both snapshots.
-  await installClient(lab.laptop, TEST_BINARY ?? (await buildBinary()));
-  const before = await snapshot(lab, servers);
-  await lab.laptop.sh('./skein cluster export >cluster.yaml');
-  assert.match(await lab.skein('cluster', 'apply', '--dry-run'), /^Cluster \S+ matches/);
-  assert.match(await lab.skein('cluster', 'upgrade', '--yes', ...SETUP), /^Upgraded 1 node /m);
-  assert.match(await lab.skein(...DEPLOY), /nothing to change/);
-  assert.deepEqual(await snapshot(lab, servers), before);
-}
-
 const skip = whyNoLaptop();
 
-for (const variant of [UPGRADED, ...(RUNS_LONG ? LONG_VARIANTS : [])]) {
-  const { title, override, replicas, hasVolume, releases, isUpgraded = false } = variant;
+for (const variant of VARIANTS) {
+  const { title, override, replicas, hasVolume, releases } = variant;
   test(`the API's releases succeed or are rolled back: ${title}`, { skip }, async (t) => {
     using undo = new Undo();
-    const lab = await bootLaptop(undo, new LabNetwork(undo), {
+    const { laptop, addServer, skein, describe } = await bootLaptop(undo, new LabNetwork(undo), {
       stack: 'app',
       images: ['node', 'nginx'],
     });
-    const { laptop, addServer, skein, describe } = lab;
-    if (isUpgraded) await installClient(laptop, await lastRelease());
     const names = ['h1', 'h2', 'h3'].slice(0, replicas === 1 ? 1 : 3);
     const servers = await Promise.all(names.map((name) => addServer(name, 'postgres', 'redis')));
     for (const [index, { address }] of servers.entries()) {
@@ -124,11 +78,6 @@ for (const variant of [UPGRADED, ...(RUNS_LONG ? LONG_VARIANTS : [])]) {
     await copyApp(laptop);
     await laptop.write('app/compose.override.yaml', `services: ${override}`);
     await skein(...DEPLOY);
-    if (isUpgraded)
-      await t.test(
-        '[CFL9] the exported file matches, and the upgrade and an unchanged deploy restart no task and change no service',
-        () => upgradeAndDeployUnchanged(lab, servers),
-      );
     await using visitors = new Visitors(servers.map(({ address }) => address));
     await visitors.assertServed();
 

@@ -10,13 +10,14 @@ import { until } from '../support/until.ts';
 
 const WAIT_MS = 120_000;
 
+/** `one` has the image `busybox`, and `two` has `node`. */
 type Lab = Readonly<Record<'laptop' | 'one' | 'two', SshHost>> & {
   readonly skein: (...words: readonly string[]) => Promise<string>;
 };
 
 const STACK = `services:
   echo:
-    build: { dockerfile_inline: 'FROM node:26-alpine' }
+    image: node:26-alpine
     command:
       - node
       - -e
@@ -26,12 +27,12 @@ const STACK = `services:
     ports: ['8088:80']
     networks: [default, plain]
     x-skein: { routes: [echo.test] }
-    deploy: { placement: { constraints: [node.hostname==two] } }
+    deploy: { placement: { constraints: [node.hostname==two] }, update_config: { monitor: 1s } }
   client:
-    image: redis:7-alpine
+    image: busybox
     entrypoint: [sleep, '900']
     networks: [default, plain]
-    deploy: { placement: { constraints: [node.hostname==one] } }
+    deploy: { placement: { constraints: [node.hostname==one] }, update_config: { monitor: 1s } }
 networks:
   plain: { driver_opts: { com.skein.unencrypted: 'true' } }
 `;
@@ -47,14 +48,26 @@ ip link del probe`;
 /** Hides `wg` until a stand-in for apt-get is asked for its package. */
 export async function withoutWireGuardTools(host: SshHost): Promise<void> {
   await host.sh('mv "$(command -v wg)" /usr/lib/wg');
-  const aptGet =
-    '#!/bin/sh\ncase "$*" in *install*wireguard-tools) mv /usr/lib/wg /usr/bin/wg;; esac\n';
+  const aptGet = `#!/bin/sh
+case "$*" in
+  *'-s install'*wireguard-tools) echo 'Inst wireguard-tools (1.0 Debian)';;
+  *install*wireguard-tools) mv /usr/lib/wg /usr/bin/wg;;
+esac
+`;
   await host.write('/usr/bin/apt-get', aptGet, '755');
 }
 
 async function deploy({ laptop, two, skein }: Lab) {
   await laptop.write('privacy/compose.yaml', STACK);
-  await skein('stack', 'deploy', '-c', 'privacy/compose.yaml', '--timeout=5m', 'privacy');
+  await skein(
+    'stack',
+    'deploy',
+    '-c',
+    'privacy/compose.yaml',
+    '--resolve-image=never',
+    '--timeout=5m',
+    'privacy',
+  );
   const echo = (await two.sh('docker ps -qf name=privacy_echo')).trim();
   const addresses = await two.sh(
     'docker inspect -f "{{range .NetworkSettings.Networks}}{{.IPAddress}} {{end}}" $1',

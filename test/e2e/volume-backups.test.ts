@@ -19,7 +19,6 @@ import { test, type TestContext } from 'node:test';
 import { BACKUP_PROGRAMS } from '../support/backup-programs.ts';
 import { type Host, type Hosts, WAIT_MS } from '../support/hosts.ts';
 import { Lab } from '../support/lab.ts';
-import { longTest, RUNS_LONG } from '../support/long.ts';
 import { endProcess, missingCommands, tryRun } from '../support/run.ts';
 import { type Order, request } from '../support/shop/customers.ts';
 import { DRILL_CHECK, testDrills } from '../support/shop/drills.ts';
@@ -235,56 +234,51 @@ test("backups of the shop's database", { skip }, async (t) => {
   using undo = new Undo();
   const vault = new Vault(undo);
   const backup = await firstCluster(t, vault);
-  if (RUNS_LONG)
-    await t.test('[BAK14] after all hosts are destroyed, the shop runs again from the target', () =>
-      restoreEverything(vault, backup),
-    );
+  await t.test('[BAK14] after all hosts are destroyed, the shop runs again from the target', () =>
+    restoreEverything(vault, backup),
+  );
 });
 
-longTest(
-  'a Docker Engine is backed up to a directory through its companion',
-  { skip },
-  async () => {
-    using lab = new Lab();
-    const [{ engine }] = await Promise.all([lab.startEngine('engine'), lab.startManager()]);
-    const skein = async (...words: readonly string[]): Promise<string> => {
-      const { code, stdout, stderr } = await lab.skein(...words);
-      assert.equal(code, 0, `skein ${words.join(' ')}: ${stderr}`);
-      return stdout;
-    };
-    const { worker: token } = (await lab.swarm.cluster()).rootCa.joinTokens;
-    await engine.docker('swarm', 'join', `--token=${token}`, lab.address);
-    const passphrase = join(lab.folder('files'), 'passphrase');
-    writeFileSync(passphrase, 'for this test only\n');
-    const service =
-      'service create -q --name=db --resolve-image=never --update-monitor=1s --stop-signal=SIGKILL';
-    await Promise.all([
-      skein(...service.split(' '), '--mount=source=data,target=/data', 'busybox', 'sleep', '9999'),
-      skein(
-        'backup',
-        'target',
-        'create',
-        'vault',
-        lab.folder('vault'),
-        `--passphrase-file=${passphrase}`,
-      ),
-      importSkeinImage(engine, 'local/skein:1'),
-    ]);
-    const refused = await lab.skein('backup', 'create', 'data');
-    assert.match(refused.stderr, /cannot back up volume data .*"skein node equip /);
-    await skein(
-      'node',
-      'equip',
-      '--all',
-      '--image=local/skein:1',
-      `--engine-socket=${engine.socketPath}`,
-    );
-    const file = join(lab.folder('engine'), 'data/volumes/data/_data/orders');
-    writeFileSync(file, 'kept');
-    await skein('backup', 'create', 'data');
-    writeFileSync(file, 'spoiled');
-    await skein('backup', 'restore', '--yes', 'data');
-    assert.equal(await skein('exec', 'db', '--', 'cat', '/data/orders'), 'kept');
-    assert.match(await skein('backup', 'check', 'data'), /^No errors/);
-  },
-);
+test('a Docker Engine is backed up to a directory through its companion', { skip }, async () => {
+  using lab = new Lab();
+  const [{ engine }] = await Promise.all([lab.startEngine('engine'), lab.startManager()]);
+  const skein = async (...words: readonly string[]): Promise<string> => {
+    const { code, stdout, stderr } = await lab.skein(...words);
+    assert.equal(code, 0, `skein ${words.join(' ')}: ${stderr}`);
+    return stdout;
+  };
+  const { worker: token } = (await lab.swarm.cluster()).rootCa.joinTokens;
+  await engine.docker('swarm', 'join', `--token=${token}`, lab.address);
+  const passphrase = join(lab.folder('files'), 'passphrase');
+  writeFileSync(passphrase, 'for this test only\n');
+  const service =
+    'service create -q --name=db --resolve-image=never --update-monitor=1s --stop-signal=SIGKILL';
+  await Promise.all([
+    skein(...service.split(' '), '--mount=source=data,target=/data', 'busybox', 'sleep', '9999'),
+    skein(
+      'backup',
+      'target',
+      'create',
+      'vault',
+      lab.folder('vault'),
+      `--passphrase-file=${passphrase}`,
+    ),
+    importSkeinImage(engine, 'local/skein:1'),
+  ]);
+  const refused = await lab.skein('backup', 'create', 'data');
+  assert.match(refused.stderr, /cannot back up volume data .*"skein node equip /);
+  await skein(
+    'node',
+    'equip',
+    '--all',
+    '--image=local/skein:1',
+    `--engine-socket=${engine.socketPath}`,
+  );
+  const file = join(lab.folder('engine'), 'data/volumes/data/_data/orders');
+  writeFileSync(file, 'kept');
+  await skein('backup', 'create', 'data');
+  writeFileSync(file, 'spoiled');
+  await skein('backup', 'restore', '--yes', 'data');
+  assert.equal(await skein('exec', 'db', '--', 'cat', '/data/orders'), 'kept');
+  assert.match(await skein('backup', 'check', 'data'), /^No errors/);
+});

@@ -20,7 +20,6 @@ import type { Daemon } from '../support/daemon.ts';
 import type { DockerEngine } from '../support/dockerd.ts';
 import { WAIT_MS } from '../support/hosts.ts';
 import { Lab } from '../support/lab.ts';
-import { RUNS_LONG } from '../support/long.ts';
 import { run } from '../support/run.ts';
 import { BusyDatabase, loadPostgres, writeDatabaseFile } from '../support/shop/busy-database.ts';
 import { whyNoShop } from '../support/shop/shop.ts';
@@ -202,8 +201,6 @@ function step(title: string, body: (t: TestContext) => Promise<void>): void {
   });
 }
 
-const longStep: typeof step = RUNS_LONG ? step : () => {};
-
 describe('a busy database and its volume', { skip: whyNoShop() ?? false }, () => {
   let watched: Promise<void> | undefined;
 
@@ -244,47 +241,41 @@ describe('a busy database and its volume', { skip: whyNoShop() ?? false }, () =>
     assert.equal(names, `${VOLUME}.skein-${setAside[0]?.directory}`);
   });
 
-  longStep(
-    '[VMOV49] [VMOV13] a move checks bind mounts first, and a revert undoes it',
-    async () => {
-      const file = join(lab.folder('files'), 'notes.conf');
-      writeFileSync(file, '');
-      const { home } = await ends();
-      const [, id = ''] = (await containers())[0]?.split(' ') ?? [];
-      const image = await home.engine.docker('inspect', '--format={{.Config.Image}}', id);
-      const create = 'service create -q --name=notes --resolve-image=never --update-monitor=1s';
-      const mounts = [
-        'source=notes,target=/notes',
-        `type=bind,source=${file},target=/conf,readonly`,
-      ];
-      const flags = [
-        '--stop-signal=SIGKILL',
-        '--restart-delay=0s',
-        ...mounts.map((each) => `--mount=${each}`),
-      ];
-      await skein(...create.split(' '), ...flags, image, 'sleep', '9999');
-      const inside = (script: string) => skein('exec', 'notes', '--', 'sh', '-c', script);
-      const container = await inside('echo before >/notes/text; hostname');
+  step('[VMOV49] [VMOV13] a move checks bind mounts first, and a revert undoes it', async () => {
+    const file = join(lab.folder('files'), 'notes.conf');
+    writeFileSync(file, '');
+    const { home } = await ends();
+    const [, id = ''] = (await containers())[0]?.split(' ') ?? [];
+    const image = await home.engine.docker('inspect', '--format={{.Config.Image}}', id);
+    const create = 'service create -q --name=notes --resolve-image=never --update-monitor=1s';
+    const mounts = ['source=notes,target=/notes', `type=bind,source=${file},target=/conf,readonly`];
+    const flags = [
+      '--stop-signal=SIGKILL',
+      '--restart-delay=0s',
+      ...mounts.map((each) => `--mount=${each}`),
+    ];
+    await skein(...create.split(' '), ...flags, image, 'sleep', '9999');
+    const inside = (script: string) => skein('exec', 'notes', '--', 'sh', '-c', script);
+    const container = await inside('echo before >/notes/text; hostname');
 
-      rmSync(file);
-      const refused = await lab.skein('volume', 'move', 'notes');
-      assert.match(refused.stderr, /cannot run the task: .*bind source path does not exist/);
-      assert.equal(await inside('hostname'), container);
+    rmSync(file);
+    const refused = await lab.skein('volume', 'move', 'notes');
+    assert.match(refused.stderr, /cannot run the task: .*bind source path does not exist/);
+    assert.equal(await inside('hostname'), container);
 
-      writeFileSync(file, '');
-      await skein('volume', 'move', 'notes');
-      await inside('echo after >/notes/text');
-      await until('the source is set aside', WAIT_MS, async () =>
-        / set-aside +moved$/m.test(await skein('volume', 'ls', '--all', '--filter=name=notes')),
-      );
-      await skein('volume', 'revert', '--yes', 'notes');
-      assert.equal(await inside('cat /notes/text'), 'before\n');
-      await skein('service', 'rm', 'notes');
-    },
-  );
+    writeFileSync(file, '');
+    await skein('volume', 'move', 'notes');
+    await inside('echo after >/notes/text');
+    await until('the source is set aside', WAIT_MS, async () =>
+      / set-aside +moved$/m.test(await skein('volume', 'ls', '--all', '--filter=name=notes')),
+    );
+    await skein('volume', 'revert', '--yes', 'notes');
+    assert.equal(await inside('cat /notes/text'), 'before\n');
+    await skein('service', 'rm', 'notes');
+  });
 
   for (const killed of ['source', 'target'] as const) {
-    longStep(`a move loses no row if the ${killed} is killed in the final pass`, async () => {
+    step(`a move loses no row if the ${killed} is killed in the final pass`, async () => {
       const { home, other } = await ends();
       const worker = killed === 'source' ? home : other;
       await holdingPass(
@@ -303,7 +294,7 @@ describe('a busy database and its volume', { skip: whyNoShop() ?? false }, () =>
     });
   }
 
-  longStep('a move completes if the leader is killed in the final pass', async () => {
+  step('a move completes if the leader is killed in the final pass', async () => {
     const { other } = await ends();
     await holdingPass(
       () => beginMove(other),
@@ -314,7 +305,7 @@ describe('a busy database and its volume', { skip: whyNoShop() ?? false }, () =>
     assert.equal((await ends()).home, other);
   });
 
-  longStep('the volume moves to a Docker Engine with a companion, and back', async () => {
+  step('the volume moves to a Docker Engine with a companion, and back', async () => {
     const { home } = await ends();
     const { engine } = docker;
     const { worker: token } = (await lab.swarm.cluster()).rootCa.joinTokens;

@@ -21,7 +21,7 @@ const STACK = `services:
     pull_policy: never
     command: [/busybox, sleep, '9999']
     volumes: ['data:/data']
-    deploy: { placement: { constraints: [node.role==manager] } }
+    deploy: { placement: { constraints: [node.role==manager] }, update_config: { monitor: 1s } }
 volumes: { data: }
 `;
 

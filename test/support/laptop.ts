@@ -16,12 +16,19 @@ export const SETUP = ['--package=skein', '--timeout=5m'];
 export const whyNoLaptop = (): string | undefined =>
   whyNoSshHosts() ?? whyNoEngine('28') ?? whyNoImages() ?? whyNoCli();
 
-/** There is no registry, so these images of `images.ts` are loaded beforehand. */
-const installDocker = (host: SshHost, images: readonly string[]): Promise<void> =>
-  host.installDocker(
+const IMPORT_BUSYBOX = `box=$(mktemp -d); cd $box; mkdir bin tmp; cp /bin/busybox bin; chmod 755 .
+  chroot . /bin/busybox --install -s /bin; tar -c . | docker import - busybox`;
+
+/** There is no registry, so the host gets its images beforehand: those of `images.ts`, or `busybox`. */
+async function installDocker(host: SshHost, images: readonly string[]): Promise<void> {
+  await host.installDocker(
     join(cliDirectory(DEFAULT_CLI), 'bin/docker'),
-    images.map((image) => join(imagesDirectory(), `${image}.tar`)),
+    images
+      .filter((image) => image !== 'busybox')
+      .map((image) => join(imagesDirectory(), `${image}.tar`)),
   );
+  if (images.includes('busybox')) await host.sh(IMPORT_BUSYBOX);
+}
 
 export type Laptop = {
   readonly laptop: SshHost;

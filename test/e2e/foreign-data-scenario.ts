@@ -11,41 +11,24 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { after, before, describe, test } from 'node:test';
+import { describe, test } from 'node:test';
 import { shellQuote } from '../../src/shared/kit/shell-quote.ts';
 import { TaskState } from '../../src/shared/wire/gen/types.ts';
 import { COMPOSE_DIRECTORY, hasCompose, NO_COMPOSE } from '../compose/docker-compose.ts';
-import { type DockerEngine, whyNoEngine } from '../support/dockerd.ts';
-import { Lab } from '../support/lab.ts';
+import type { DockerEngine } from '../support/dockerd.ts';
 import { longTest, RUNS_LONG } from '../support/long.ts';
 import { tryRun } from '../support/run.ts';
 import { until } from '../support/until.ts';
+import type { UseLab, WorkerLab } from '../support/worker-lab.ts';
 
 const LIMIT_MS = 120_000;
 
-let lab: Lab;
+let lab: WorkerLab;
 /** Of node a, which has all data. Node b is where a task would start without it. */
 let engine: DockerEngine;
 let nodeId: string;
 
-async function startNode(name: string): Promise<{ engine: DockerEngine; nodeId: string }> {
-  const { engine: own, namespace } = await lab.startEngine(`engine-${name}`);
-  const socket = `--listen-control-api=${join(lab.folder('sockets'), `${name}.sock`)}`;
-  await lab.startWorkerIn(
-    namespace.prefix,
-    name,
-    '--executor=docker',
-    `--engine-addr=unix://${own.socketPath}`,
-    socket,
-  );
-  return { engine: own, nodeId: (await lab.swarm.readyNode(name, LIMIT_MS)).id };
-}
-
-async function skein(...args: readonly string[]): Promise<string> {
-  const { code, stdout, stderr } = await lab.skein(...args);
-  assert.equal(code, 0, `skein ${args.join(' ')}: ${stderr}`);
-  return stdout;
-}
+const skein = (...args: readonly string[]): Promise<string> => lab.succeed(...args);
 
 /** Runs a command line on node a. */
 async function onNode(line: string): Promise<string> {
@@ -173,43 +156,43 @@ async function vanishes(
   await runs(name);
 }
 
-describe(
-  'data that Skein did not write, or no longer finds',
-  { skip: whyNoEngine() ?? (!hasCompose() && NO_COMPOSE) },
-  () => {
-    before(async () => {
-      lab = new Lab();
-      await lab.startManager();
-      [{ engine, nodeId }] = await Promise.all([startNode('a'), RUNS_LONG && startNode('b')]);
-    });
-    after(() => lab[Symbol.dispose]());
+export function describeForeignData(useLab: UseLab): void {
+  const skip = !hasCompose() && NO_COMPOSE;
+  describe('data that Skein did not write, or no longer finds', { skip, concurrency: 1 }, () => {
+    useLab(
+      (given) => {
+        lab = given;
+        ({ engine, nodeId } = lab.worker());
+      },
+      () => ({ names: ['a', 'b'] }),
+    );
 
     test('[FOR1] [FOR3] [FOR4] a project that still runs is refused; started again later, it is a problem and blocks no restart', async () => {
-      await composeUp('shop', NAMED);
-      const text = await refusal('shop', NAMED);
-      assert.match(text, /container shop-db-1 on node a is writing to volume shop_data/);
+      await composeUp('wiki', NAMED);
+      const text = await refusal('wiki', NAMED);
+      assert.match(text, /container wiki-db-1 on node a is writing to volume wiki_data/);
       const created = await lab.skein(
         'service',
         'create',
         '-d',
         '--name=db',
-        '--mount=src=shop_data,dst=/data',
+        '--mount=src=wiki_data,dst=/data',
         'busybox',
       );
       assert.equal(created.code, 1);
-      assert.match(created.stderr, /docker stop shop-db-1/);
+      assert.match(created.stderr, /docker stop wiki-db-1/);
       await onNode(part(text, /(docker stop \S+)/));
-      await deploy('shop', NAMED);
-      const first = await runs('shop');
-      await engine.docker('start', 'shop-db-1');
+      await deploy('wiki', NAMED);
+      const first = await runs('wiki');
+      await engine.docker('start', 'wiki-db-1');
       await engine.docker('kill', first);
-      await runs('shop', first);
-      await problem(/container shop-db-1 on node a/);
-      await engine.docker('stop', 'shop-db-1');
-      if (RUNS_LONG) await problem(/shop-db-1/, false);
+      await runs('wiki', first);
+      await problem(/container wiki-db-1 on node a/);
+      await engine.docker('stop', 'wiki-db-1');
+      if (RUNS_LONG) await problem(/wiki-db-1/, false);
     });
 
-    test('[GONE1] a deleted directory is not created again', () => {
+    longTest('[GONE1] a deleted directory is not created again', () => {
       const source = join(lab.folder('made'), 'my data');
       const mounts = [{ type: 'bind', source, target: '/data', bind: { create_host_path: true } }];
       return vanishes('made', { mounts, keys: ON_A }, source);
@@ -353,5 +336,5 @@ describe(
         assert.match(await skein('events', '--since', '10m'), /data-lost.*anon_db/);
       },
     );
-  },
-);
+  });
+}

@@ -1,15 +1,13 @@
 /** A project's directories and large files, from a laptop to containers on its servers. */
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
-import { LabNetwork } from '../support/lab-network.ts';
-import { bootLaptop, SETUP, whyNoLaptop } from '../support/laptop.ts';
+import type { TestContext } from 'node:test';
 import { RUNS_LONG } from '../support/long.ts';
-import { Undo } from '../support/undo.ts';
+import type { Project } from '../support/laptop-project.ts';
 import { until } from '../support/until.ts';
 
 const FILE = `
 name: app
-x-idle: &idle { image: redis:7-alpine, stop_grace_period: 0s, entrypoint: sleep 999 }
+x-idle: &idle { image: redis:7-alpine, stop_grace_period: 0s, entrypoint: sleep 999, deploy: { update_config: { monitor: 1s } } }
 services:
   web: { <<: *idle, user: redis, volumes: ["./conf:/conf", "./state:/state", "./plugins:/usr/local/share"] }
   reader: { <<: *idle, volumes: ["./conf:/conf:ro", "./conf/uploads:/uploads"] }
@@ -18,18 +16,11 @@ services:
 const FILL = `mkdir -p conf/old site plugins; echo 1 | tee conf/a conf/b conf/old/c conf/key; chmod 600 conf/key
   for n in $(seq 300); do echo $n >site/$n; done; head -c 1500000 /dev/urandom >large.bin`;
 
-test('directories are sent, shared and updated', { skip: whyNoLaptop() }, async (t) => {
-  using undo = new Undo();
-  const { laptop, addServer, skein } = await bootLaptop(undo, new LabNetwork(undo), {
-    stack: 'app',
-    images: ['redis'],
-  });
-  const names = RUNS_LONG ? ['h1', 'h2'] : ['h1'];
-  const servers = await Promise.all(names.map((name) => addServer(name, 'redis')));
-  for (const [index, { address }] of servers.entries()) {
-    const command = index === 0 ? ['cluster', 'init'] : ['node', 'add'];
-    await skein(...command, `ssh://root@${address}`, ...SETUP);
-  }
+export async function sendDirectories(
+  t: TestContext,
+  { laptop, skein, addNode }: Project,
+): Promise<void> {
+  if (RUNS_LONG) await addNode('h2');
   await laptop.sh(FILL);
   await laptop.write('compose.yaml', FILE);
   async function deploy(...flags: readonly string[]): Promise<string> {
@@ -59,10 +50,10 @@ test('directories are sent, shared and updated', { skip: whyNoLaptop() }, async 
     },
   );
 
-  if (RUNS_LONG) {
-    const isOnFirst = (await skein('service', 'ps', 'web')).includes(' h1 ');
-    await skein('volume', 'move', 'app_dir-conf', isOnFirst ? 'h2' : 'h1');
-  }
+  if (!RUNS_LONG) return;
+
+  const isOnFirst = (await skein('service', 'ps', 'web')).includes(' h1 ');
+  await skein('volume', 'move', 'app_dir-conf', isOnFirst ? 'h2' : 'h1');
 
   await t.test('[SENT2] [SENT3] [SENT35] a deploy merges and names the conflict', async () => {
     await laptop.sh('echo 2 | tee conf/a plugins/p; rm -r conf/old');
@@ -83,8 +74,6 @@ test('directories are sent, shared and updated', { skip: whyNoLaptop() }, async 
       ),
     );
   });
-
-  if (!RUNS_LONG) return;
 
   await t.test('[SENT4] a rollback brings the earlier files back', async () => {
     await skein('stack', 'rollback', 'app');
@@ -108,4 +97,4 @@ test('directories are sent, shared and updated', { skip: whyNoLaptop() }, async 
     await skein('run', '--write-volumes', '--entrypoint', 'rm', 'web', '--', '-r', kept);
     await assert.rejects(skein('cp', `web:${kept}`, 'gone'), /no such file/);
   });
-});
+}

@@ -1,10 +1,8 @@
 /** Files that are mounted by themselves, from a laptop to real containers. */
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
-import { LabNetwork } from '../support/lab-network.ts';
-import { bootLaptop, SETUP, whyNoLaptop } from '../support/laptop.ts';
+import type { TestContext } from 'node:test';
 import { RUNS_LONG } from '../support/long.ts';
-import { Undo } from '../support/undo.ts';
+import type { Project } from '../support/laptop-project.ts';
 import { until } from '../support/until.ts';
 
 /** It goes on writing for a while after it is asked to stop. */
@@ -14,30 +12,25 @@ trap 'sleep 4; echo stop-$V >>/data/app.db; exit' TERM
 sleep 999 & wait`;
 
 const fileOf = (version: number, large = ''): string => `
-name: app
+name: files
 services:
   web:
     image: redis:7-alpine
     entrypoint: sh /server.sh
     environment: { V: ${version} }
     volumes: ["./app.db:/data/app.db", "./server.sh:/server.sh:ro", "./busybox:/busybox:ro", "./key:/key:ro", "./app.ini:/app.ini"]
-    x-skein: { routes: [{ host: app.test, port: 80, tls: "off" }] }
-  large: { image: redis:7-alpine, user: redis, stop_grace_period: 0s, entrypoint: sleep 999, volumes: [${large}] }
+    x-skein: { routes: [{ host: files.test, port: 80, tls: "off" }] }
+  large: { image: redis:7-alpine, user: redis, stop_grace_period: 0s, entrypoint: sleep 999, deploy: { update_config: { monitor: 1s } }, volumes: [${large}] }
 `;
 
 const FILL = String.raw`git init -q; printf 'app.db\nkey\nbusybox\n' >.gitignore; cp "$(command -v busybox)" .
   printf 'SQLite format 3\0\n' | tee app.db >large.db; head -c 900000 /dev/urandom >>large.db
   echo secret >key; echo a=1 >app.ini; chmod 600 key; chown 1234:1234 key app.ini`;
 
-test('single files are sent and protected', { skip: whyNoLaptop() }, async (t) => {
-  using undo = new Undo();
-  const { laptop, addServer, skein } = await bootLaptop(undo, new LabNetwork(undo), {
-    stack: 'app',
-    images: ['redis'],
-  });
-  const server = await addServer('h1', 'redis');
-  const { address } = server;
-  await skein('cluster', 'init', `ssh://root@${address}`, ...SETUP);
+export async function sendSingleFiles(
+  t: TestContext,
+  { laptop, server, skein, addNode }: Project,
+): Promise<void> {
   await laptop.sh(FILL);
   await laptop.write('server.sh', SERVER);
   async function deploy(file: string, code = 0): Promise<string> {
@@ -76,10 +69,20 @@ test('single files are sent and protected', { skip: whyNoLaptop() }, async (t) =
   await t.test(
     '[RUN2] a one-off command cannot write to the database of a running service',
     async () => {
-      const words = ['run', '--entrypoint', 'sh', 'app_web', '--', '-c', 'echo run >>/data/app.db'];
+      const words = [
+        'run',
+        '--entrypoint',
+        'sh',
+        'files_web',
+        '--',
+        '-c',
+        'echo run >>/data/app.db',
+      ];
       assert.match((await laptop.try('./skein', ...words)).stderr, /Read-only file system/);
     },
   );
+
+  if (!RUNS_LONG) return;
 
   await t.test(
     '[REM30] neither a local run nor a checkout without the sent files replaces them',
@@ -91,8 +94,6 @@ test('single files are sent and protected', { skip: whyNoLaptop() }, async (t) =
       assert.equal(await rows(), 'start-1 stop-1 start-2 stop-2 start-3');
     },
   );
-
-  if (!RUNS_LONG) return;
 
   await t.test('[BIND13] a worker that has restarted still reports writes', async () => {
     await server.sh('systemctl restart skein-manager');
@@ -133,9 +134,9 @@ test('single files are sent and protected', { skip: whyNoLaptop() }, async (t) =
       ./skein backup target create vault /srv/vault --passphrase-file passphrase`);
       await deploy(`${fileOf(3, '"./database:/database"')}x-skein: { backup: { to: vault } }`);
       const before = await inside('web', 'cat /app.ini');
-      await skein('backup', 'create', 'app');
+      await skein('backup', 'create', 'files');
       await inside('web', 'echo lost >>/data/app.db; echo lost >/app.ini; touch /tmp/later');
-      await skein('backup', 'restore', 'app', '--yes');
+      await skein('backup', 'restore', 'files', '--yes');
       await until(
         'the file is restored',
         120_000,
@@ -147,16 +148,15 @@ test('single files are sent and protected', { skip: whyNoLaptop() }, async (t) =
   );
 
   await t.test('[BIND38] a drain copies written files with their modes and owners', async () => {
-    await skein('service', 'rm', 'app_large');
-    const other = await addServer('h2', 'redis');
-    await skein('node', 'add', `ssh://root@${other.address}`, ...SETUP);
+    await skein('service', 'rm', 'files_large');
+    const other = await addNode('h2');
     await inside('web', 'chown 1000:1001 /data/app.db; chmod 600 /app.ini');
     const access = (): Promise<string> =>
       inside('web', 'stat -c %a:%u:%g /data/app.db /app.ini | xargs');
     assert.equal(await access(), '644:1000:1001 600:1234:1234');
     await skein('node', 'drain', 'h1');
-    assert.match(await other.sh('docker ps --format {{.Names}}'), /app_web/);
+    assert.match(await other.sh('docker ps --format {{.Names}}'), /files_web/);
     assert.equal(await access(), '644:1000:1001 600:1234:1234');
     assert.match(await inside('web', 'cat /app.ini'), /b=2/);
   });
-});
+}
