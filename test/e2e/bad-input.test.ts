@@ -22,11 +22,12 @@ import { Random } from '../../src/shared/kit/random.ts';
 import { SERVICES } from '../../src/shared/wire/gen/services.ts';
 import { NodeSpecAvailability } from '../../src/shared/wire/gen/specs.ts';
 import { Cluster } from '../support/cluster.ts';
+import { RUNS_LONG } from '../support/long.ts';
 import { type Finished, tryRun } from '../support/run.ts';
 import { skeinCommand } from '../support/skein-command.ts';
 import { Undo } from '../support/undo.ts';
 
-const GARBAGE_ROUNDS = 40;
+const GARBAGE_ROUNDS = RUNS_LONG ? 40 : 10;
 const GARBAGE_BYTES_MAX = 20_000;
 /** Starts of real conversations, so that garbage gets further than the first byte. */
 const OPENINGS = [

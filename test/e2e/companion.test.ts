@@ -113,15 +113,16 @@ test('the companion of a Docker Engine', { skip: whyNoEngine() ?? false }, async
     untilServed(edge.address),
   );
 
-  await t.test('[EDG14] a route that is added later reaches the running task', async () => {
-    await skein('service', 'update', '--detach', `--route-add=${edge.address}:80,tls=off`, 'web');
-    await until(
-      'the route answers',
-      TIMEOUT_MS,
-      async () => (await get(edge.address)) === 'hello\n',
-    );
-    await skein('service', 'update', '--detach', `--route-rm=${edge.address}`, 'web');
-  });
+  if (RUNS_LONG)
+    await t.test('[EDG14] a route that is added later reaches the running task', async () => {
+      await skein('service', 'update', '--detach', `--route-add=${edge.address}:80,tls=off`, 'web');
+      await until(
+        'the route answers',
+        TIMEOUT_MS,
+        async () => (await get(edge.address)) === 'hello\n',
+      );
+      await skein('service', 'update', '--detach', `--route-rm=${edge.address}`, 'web');
+    });
 
   await t.test('[CMP1] the logs of a removed service are found, and are encrypted', async () => {
     const script = 'trap "echo last words; sleep 1; exit" TERM; echo first; sleep 1000 & wait';

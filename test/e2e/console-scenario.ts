@@ -1,11 +1,10 @@
-/** The web console in Chromium, served by the single file on three managers. binary.test.ts runs it. */
+/** The web console in Chromium, served by the single file. binary.test.ts runs it. */
 import assert from 'node:assert/strict';
 import { existsSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
 import type { Page } from 'playwright-core';
-import { connect } from '../../src/main/api.ts';
 import { launchBrowser } from '../support/browser.ts';
 import { ConsolePage } from '../support/console-page.ts';
 import { socketsDirectory } from '../support/container-sockets.ts';
@@ -14,6 +13,7 @@ import { DockerEngine, whyNoEngine } from '../support/dockerd.ts';
 import { LabNetwork } from '../support/lab-network.ts';
 import { RUNS_LONG } from '../support/long.ts';
 import { run, tryRun } from '../support/run.ts';
+import { Swarm } from '../support/swarm.ts';
 import { Undo } from '../support/undo.ts';
 import { until } from '../support/until.ts';
 
@@ -40,7 +40,10 @@ volumes:
   data:
 `;
 
-/** Three managers in one network namespace. Only `two` has an engine and serves the console; `one` leads at first. */
+/**
+ * Three managers in one network namespace. Only `two` has an engine and serves the console; `one` leads at first.
+ * CI has only `two`.
+ */
 async function startCluster(undo: Undo, binary: string) {
   const directory = mkdtempSync(join(tmpdir(), 'skein-console-'));
   undo.add('remove the files', () => rmSync(directory, { recursive: true }));
@@ -77,12 +80,12 @@ async function startCluster(undo: Undo, binary: string) {
   const flags = ['--bip=172.31.255.1/24'];
   const [engine] = await Promise.all([
     DockerEngine.start({ directory: join(directory, 'docker'), undo, prefix, flags }),
-    start('one', ...idle),
+    RUNS_LONG && start('one', ...idle),
   ]);
-  const token = await skeinAt('one', 'cluster', 'token', 'manager', '--quiet');
-  const joining = [`--join-addr=${address}:2377`, `--join-token=${token}`];
+  const token = RUNS_LONG && (await skeinAt('one', 'cluster', 'token', 'manager', '--quiet'));
+  const joining = token ? [`--join-addr=${address}:2377`, `--join-token=${token}`] : [];
   await start('two', ...joining, `--engine-addr=unix://${engine.socketPath}`);
-  await start('three', ...joining, ...idle);
+  if (RUNS_LONG) await start('three', ...joining, ...idle);
   const skein = (...words: readonly string[]): Promise<string> => skeinAt('two', ...words);
   return { prefix, daemons, skein, tryAt, socketOf };
 }
@@ -136,13 +139,15 @@ async function showsReleases({ admin }: Scene): Promise<void> {
 }
 
 async function listsVolumes({ admin, socketOf }: Scene): Promise<void> {
-  using client = connect(socketOf('two'));
   const name = 'shop_data';
   await admin.open('Volumes');
   const row = admin.row(name);
   await row.getByText('Ready').waitFor();
   await row.getByRole('link', { name: 'two', exact: true }).waitFor();
   assert.equal(await row.getByText('Not set up').count(), 2);
+  if (!RUNS_LONG) return;
+  using swarm = new Swarm(socketOf('two'));
+  const { client } = swarm;
   const copies = { count: 1, every: { seconds: 900 } };
   await client.volumes.SetSettings({ name, settings: { copies }, parts: ['copies'] });
   // No other node has an engine.
@@ -164,14 +169,15 @@ async function typesInTerminals({ admin, newPage, skein }: Scene): Promise<void>
   };
   await admin.openService('shop_web');
   const first = await admin.terminal('shop_web.1');
-  // More output than one window of the flow control.
-  await type(first, 'seq 100000; echo $((6 * 7))th');
+  // The long stage has more output than one window of the flow control.
+  await type(first, `seq ${RUNS_LONG ? 100_000 : 10}; echo $((6 * 7))th`);
   await first.getByText('42th').first().waitFor();
   // Text without key presses, as from dictation.
   await first.keyboard.insertText('echo $((7 * 8))');
   await type(first, 'th');
   await first.getByText('56th').first().waitFor();
   await endsWith(first, () => first.close());
+  if (!RUNS_LONG) return;
   const guest = await newPage();
   await guest.logIn(
     ORIGIN,
@@ -284,8 +290,10 @@ async function followsTheLeader(scene: Scene): Promise<void> {
 export async function consoleScenario(t: TestContext, binary: string): Promise<void> {
   using undo = new Undo();
   const cluster = await startCluster(undo, binary);
-  const off = await cluster.tryAt('one', 'console');
-  assert.deepEqual([off.code, /--listen-console none/.test(off.stderr)], [1, true], off.stderr);
+  if (RUNS_LONG) {
+    const off = await cluster.tryAt('one', 'console');
+    assert.deepEqual([off.code, /--listen-console none/.test(off.stderr)], [1, true], off.stderr);
+  }
   await using browser = await launchBrowser(undo, cluster.prefix);
   const newPage = async (): Promise<ConsolePage> => {
     const context = await browser.newContext();
@@ -304,16 +312,16 @@ export async function consoleScenario(t: TestContext, binary: string): Promise<v
     ['a broken release shows its reason and is rolled back', deploysAndRollsBack],
     ['markup in a label and a log line stays text', showsMarkupAsText],
     ['a stack shows its releases, the plan of a rollback and its requests', showsReleases],
-    ['a volume shows its node, its service and a failed copy', listsVolumes],
+    ['a volume shows its node and what protects it', listsVolumes],
     ['a terminal runs commands, and ends with its tab or its token', typesInTerminals],
     ...(RUNS_LONG
       ? ([
           ["a container's terminal has its size, Ctrl-C and an exit code", behavesAsTerminal],
+          ['a stuck deploy is announced, found after a reload, and cancelled', cancelsStuckDeploy],
+          ["a viewer's token can do none of the actions", viewerCannotAct],
+          ["the killed leader's successor appears without a reload", followsTheLeader],
         ] as const)
       : []),
-    ['a stuck deploy is announced, found after a reload, and cancelled', cancelsStuckDeploy],
-    ["a viewer's token can do none of the actions", viewerCannotAct],
-    ["the killed leader's successor appears without a reload", followsTheLeader],
   ] as const) {
     if (hasFailed) return;
     await t.test(title, () =>

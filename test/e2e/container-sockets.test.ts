@@ -177,9 +177,9 @@ test(
       },
     );
 
-    await t.test('[SOCK1] [SOCK4] a worker never gives out the API', () => checkWorker(host));
-
     if (!RUNS_LONG) return;
+
+    await t.test('[SOCK1] [SOCK4] a worker never gives out the API', () => checkWorker(host));
 
     await t.test(
       '[SOCK2] [SOCK3] the sockets survive stops and kills, and nothing piles up',

@@ -5,6 +5,7 @@ import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { type ManagerProcess, Managers } from '../support/managers.ts';
 import { filesContaining } from '../support/files-containing.ts';
+import { RUNS_LONG } from '../support/long.ts';
 import { skeinCommand } from '../support/skein-command.ts';
 import { Undo } from '../support/undo.ts';
 import { until } from '../support/until.ts';
@@ -76,6 +77,7 @@ test('[CTL54] a locked manager starts with its key alone, and its key can be ano
     return code === 0 && stdout;
   });
   assert.equal(names, 'one');
+  if (!RUNS_LONG) return;
 
   const rotate = ['cluster', 'unlock-key', '--rotate', '--quiet'];
   const { stdout: next } = await manager.skein(rotate);

@@ -60,7 +60,7 @@ test('three managers survive the kill of their leader, and it comes back by a sn
   using undo = new Undo();
   const managers = new Managers(undo);
   const raft = {
-    snapshotInterval: 40,
+    snapshotInterval: 15,
     logEntriesForSlowFollowers: 5,
     heartbeatTick: 1,
     electionTick: 10,
@@ -102,20 +102,17 @@ test('three managers survive the kill of their leader, and it comes back by a sn
   });
   assert.deepEqual(await settles(managers, serviceId, 30), tasks, 'no task was moved');
   // More than the others keep in their logs: only a snapshot brings the killed one up to date.
-  for (let i = 0; i < 100; i += 1) await create(survivor, `gone-${i}`, 0);
+  for (let i = 0; i < 40; i += 1) await create(survivor, `gone-${i}`, 0);
   leader.daemon.start();
   await managers.nodeIs(leader.name, NodeStatusState.READY);
-  await managers.until(
-    'the killed one answers',
-    async () => (await namesOf(leader)).length === 107,
-  );
+  await managers.until('the killed one answers', async () => (await namesOf(leader)).length === 47);
 
   // A majority needs it now.
   const other = managers.all.find((m) => m !== leader && m !== survivor);
   await other?.daemon.kill();
   // Two of three are enough.
   await accepted(managers, leader, 'last');
-  assert.equal((await namesOf(survivor)).length, 108);
+  assert.equal((await namesOf(survivor)).length, 48);
 });
 
 longTest(

@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { listProblems } from '../../src/main/api.ts';
 import { NodeStatusState } from '../../src/shared/wire/gen/types.ts';
 import { Cluster } from '../support/cluster.ts';
 import { MemoryCgroup } from '../support/memory-cgroup.ts';
@@ -44,7 +43,7 @@ test('[OOM3] [OOM4] kills of a worker process and of Skein are listed', { skip }
   await cluster.nodeIs('manager', NodeStatusState.READY);
 
   await cluster.until('both kills are listed', async () => {
-    const { problems } = await listProblems(cluster.client);
+    const { problems } = await cluster.client.problems.ListProblems({});
     const listed = problems.filter(({ code }) => code === 'out-of-memory');
     assert.deepEqual(listed.map(({ kind, name }) => `${kind} ${name}`).toSorted(), [
       'node manager',

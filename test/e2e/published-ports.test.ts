@@ -17,13 +17,15 @@ import { Asker, answers, lossText, WEB_PROGRAM } from '../support/web.ts';
 
 /** What the second worker publishes on: this machine has a port once for each address. */
 const OTHER_ADDRESS = '127.0.0.2';
+/** Requests in a second, at each address. */
+const RATE = RUNS_LONG ? 100 : 30;
 
 describe('published ports', () => {
   const undo = new Undo();
   let cluster: Cluster;
   before(async () => {
     cluster = await Cluster.start({ undo });
-    await cluster.addWorker('one', 'process');
+    if (RUNS_LONG) await cluster.addWorker('one', 'process');
     await cluster.addWorker('two', 'process', '--publish-addr', OTHER_ADDRESS);
   });
   after(() => undo[Symbol.dispose]());
@@ -72,7 +74,8 @@ describe('published ports', () => {
   for (const replicas of RUNS_LONG ? [1, 4] : [1]) {
     for (const [word, order] of [
       ['stop-first', Order.STOP_FIRST],
-      ['start-first', Order.START_FIRST],
+      // In CI, bytes.test.ts has a start-first update.
+      ...(RUNS_LONG ? [['start-first', Order.START_FIRST] as const] : []),
     ] as const) {
       test(`nothing is lost while ${replicas} of ${replicas} tasks are replaced ${word}`, async () => {
         const port = await freePort();
@@ -81,8 +84,8 @@ describe('published ports', () => {
         await cluster.settles(id, replicas);
         const urls = ['127.0.0.1', OTHER_ADDRESS].map((host) => `http://${host}:${port}/`);
         for (const url of urls) assert.equal(await answers(url, TIMEOUT_MS), 'old');
-        await using one = new Asker(urls[0] ?? '', 100);
-        await using two = new Asker(urls[1] ?? '', 100);
+        await using one = new Asker(urls[0] ?? '', RATE);
+        await using two = new Asker(urls[1] ?? '', RATE);
         await until('the old tasks answer', TIMEOUT_MS, () =>
           [one, two].every((asker) => asker.answers.has('old')),
         );

@@ -12,8 +12,7 @@ import { readRecord } from '../../src/main/cli/up/state.ts';
 import { freePort } from '../support/cluster.ts';
 import { DockerEngine, whyNoEngine } from '../support/dockerd.ts';
 import { expire, rootOf } from '../support/expired.ts';
-import { longTest } from '../support/long.ts';
-import { Nodes } from '../support/nodes.ts';
+import { longTest, RUNS_LONG } from '../support/long.ts';
 import { LabNetwork } from '../support/lab-network.ts';
 import { processesOf } from '../support/processes.ts';
 import { killMarked, programsWith } from '../support/programs.ts';
@@ -227,6 +226,7 @@ volumes: { data: }
       assert.equal(before.length, 3);
       await run(['down', file]);
       const state = join(directory, '.skein', 'e2e');
+      const { Nodes } = await import('../support/nodes.ts');
       const here = new Nodes(state);
       const root = rootOf(await here.start('manager'));
       await here.stop('manager');
@@ -253,7 +253,7 @@ volumes: { data: }
     return { child, end, prints };
   }
 
-  test('in the foreground: it outlives a worker, and Ctrl-C stops everything', async (t) => {
+  longTest('in the foreground: it outlives a worker, and Ctrl-C stops everything', async (t) => {
     const mark = `SKEIN_TEST_UP=${process.pid}`;
     t.after(() => killMarked(mark));
     await writeFile(file, `${FILE(3)}    environment: [${mark}]\n`);
@@ -364,6 +364,7 @@ volumes: { data: }
     const { code, stderr } = await run(['up', file, '--detach'], true);
     assert.match(stderr, /cannot run tasks: no Docker Engine .* --executor process/);
     assert.deepEqual([code, processesOf(directory)], [1, []]);
+    if (!RUNS_LONG) return;
     await writeFile(file, FILE(1).replace('workers: 2', 'workers: { count: 1, executor: auto }'));
     assert.match((await run(['up', file, '--detach'])).stderr, /tasks run as processes/);
   });
@@ -383,7 +384,7 @@ volumes: { data: }
     );
   });
 
-  test(
+  longTest(
     '[MNG156] on a Docker Engine: the example runs; an image that cannot be had is explained',
     { skip: whyNoEngine() ?? false },
     async () => {

@@ -21,6 +21,7 @@ export function launchBrowser(undo: Undo, prefix: readonly string[] = []): Promi
       '--disable-background-networking',
       '--disable-component-update',
       '--disable-domain-reliability',
+      '--disable-gpu',
       '--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1, EXCLUDE localhost',
     ],
   });
