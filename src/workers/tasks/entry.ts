@@ -1,4 +1,5 @@
 /** A controller thread: connects the lane to the task controllers and their executor. */
+import assert from 'node:assert/strict';
 import { nameThread } from '../../shared/host/thread-name.ts';
 import { Caller, threadStopped } from '../../shared/lanes/calls.ts';
 import { type LogMessage, logMessage } from '../../shared/lanes/common.ts';
@@ -6,7 +7,7 @@ import { serveAsync, type ThreadStart } from '../../shared/lanes/serve.ts';
 import type { FromTasks, NodeCalls, TaskThreadData, ToTasks } from '../../shared/lanes/tasks.ts';
 import type { VolumeKeeper } from './executors/docker/volumes/volume-keeper.ts';
 import type { ExecutorLog } from '../../shared/host/tasks/output.ts';
-import { openExecutor, openFences, openVolumeKeeper } from './open-executor.ts';
+import { openExecutor } from './open-executor.ts';
 import { TaskHost } from './task-host.ts';
 import { Ticker } from './ticker.ts';
 
@@ -15,6 +16,10 @@ const nowMs = (): number => Date.now();
 export async function run(start: ThreadStart<TaskThreadData>): Promise<void> {
   nameThread('tasks');
   const { data, index } = start;
+  const docker =
+    data.executor.kind === 'docker'
+      ? (await import('./open-docker.ts')).openDocker(data, index)
+      : undefined;
   const ticker = new Ticker(nowMs);
   const clock = { agenda: ticker.agenda, nowMs };
   await serveAsync<ToTasks, FromTasks | LogMessage>(start, (lane) => {
@@ -26,8 +31,9 @@ export async function run(start: ThreadStart<TaskThreadData>): Promise<void> {
     const node = new Caller<NodeCalls>({ send: (message) => (lane.send(message), true) }, () =>
       threadStopped('main'),
     );
-    const fences = openFences(data, index);
+    const fences = docker?.fences;
     const executor = openExecutor(data, {
+      dockerExecutor: docker?.dockerExecutor,
       fences,
       clock,
       log,
@@ -58,10 +64,11 @@ export async function run(start: ThreadStart<TaskThreadData>): Promise<void> {
       beforeRemoval:
         data.asksBeforeRemoval === true ? (id) => node.call('beforeRemoval', id) : undefined,
       askToResume: (id) => node.call('resume', id),
-      volumes: (request) =>
-        (volumes ??= openVolumeKeeper(data, () => lane.send({ t: 'volumesChanged' }))).answer(
-          request,
-        ),
+      volumes: (request) => {
+        assert(docker !== undefined, 'volume requests require the docker executor');
+        volumes ??= docker.openVolumeKeeper(() => lane.send({ t: 'volumesChanged' }));
+        return volumes.answer(request);
+      },
     });
     const opened = host.open();
     return {

@@ -1,10 +1,7 @@
 /** The executor that a worker was started with. */
 import assert from 'node:assert/strict';
-import { type TaskThreadData, threadOf } from '../../shared/lanes/tasks.ts';
-import { engineClient } from '../../shared/host/docker/client.ts';
-import { dockerExecutor, type DockerOptions, SOCKET_DEFAULT } from './executors/docker/executor.ts';
-import { Fences } from './executors/docker/volumes/fences.ts';
-import { VolumeKeeper } from './executors/docker/volumes/volume-keeper.ts';
+import type { TaskThreadData } from '../../shared/lanes/tasks.ts';
+import type { dockerExecutor, DockerOptions } from './executors/docker/executor.ts';
 import type { AskForImageEndpoint } from '../../shared/host/docker/stored-images.ts';
 import type { ExecutorLog } from '../../shared/host/tasks/output.ts';
 import type { AskForSocket, EndingAmong, Executor } from './executors/executor.ts';
@@ -18,6 +15,8 @@ export type ExecutorParts = {
   readonly clock: Clock;
   readonly log: ExecutorLog;
   readonly names: Names;
+  /** From `open-docker.ts`. */
+  readonly dockerExecutor?: typeof dockerExecutor | undefined;
   readonly endingAmong?: EndingAmong;
   readonly askForSocket?: AskForSocket;
   readonly askForImageEndpoint?: AskForImageEndpoint;
@@ -25,22 +24,6 @@ export type ExecutorParts = {
   readonly onRunning?: DockerOptions['onRunning'];
   readonly onMounts?: DockerOptions['onMounts'];
 };
-
-/** Only a Docker Engine has volumes, and only a node that has one asks for them. */
-export function openVolumeKeeper({ executor }: TaskThreadData, onChange: () => void): VolumeKeeper {
-  assert(executor.kind === 'docker', 'volume requests require the docker executor');
-  const { socketPath = SOCKET_DEFAULT, markersDir } = executor;
-  return new VolumeKeeper(engineClient({ socketPath }), markersDir, onChange);
-}
-
-export function openFences(
-  { executor, nodeId, threads }: TaskThreadData,
-  index: number,
-): Fences | undefined {
-  if (executor.kind !== 'docker') return undefined;
-  const docker = engineClient({ socketPath: executor.socketPath ?? SOCKET_DEFAULT });
-  return new Fences(docker, nodeId, (taskId) => threadOf(taskId, threads) === index);
-}
 
 export function openExecutor(data: TaskThreadData, parts: ExecutorParts): Executor {
   if (data.executor.isRemoved === true) {
@@ -52,7 +35,7 @@ export function openExecutor(data: TaskThreadData, parts: ExecutorParts): Execut
 
 function chosenExecutor(
   data: TaskThreadData,
-  { clock, log, names, ...asks }: ExecutorParts,
+  { clock, log, names, dockerExecutor: open, ...asks }: ExecutorParts,
 ): Executor {
   const node = {
     nodeId: data.nodeId,
@@ -61,8 +44,10 @@ function chosenExecutor(
   };
   const labels = Object.fromEntries(data.labels);
   const choice = data.executor;
-  if (choice.kind === 'docker')
-    return dockerExecutor(node, { ...choice, ...asks, labels }, log, names);
+  if (choice.kind === 'docker') {
+    assert(open !== undefined, 'the docker executor must be loaded');
+    return open(node, { ...choice, ...asks, labels }, log, names);
+  }
   if (choice.kind === 'process') return processExecutor(node, { ...choice, labels }, log);
   return simulatedExecutor(node, clock, { ...choice, labels });
 }

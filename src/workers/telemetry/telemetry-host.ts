@@ -20,7 +20,7 @@ import {
   GetNodeHistoryResponse,
   GetNodeUsageResponse,
 } from '../../shared/wire/gen/usage.ts';
-import { engineClient } from '../../shared/host/docker/client.ts';
+import type { EngineClient } from '../../shared/host/docker/client.ts';
 import { LogStore } from './logs/log-store.ts';
 import type { Page } from './logs/search.ts';
 import { containerSource, processSource } from './logs/sources.ts';
@@ -38,11 +38,13 @@ export class TelemetryHost {
   readonly #logs: LogStore | undefined;
   readonly #usage: Sampler;
 
-  constructor(data: TelemetryThreadData, send: (message: FromTelemetry | LogMessage) => boolean) {
-    const { engineSocket, logStore, usageFile } = data;
+  constructor(
+    data: TelemetryThreadData,
+    send: (message: FromTelemetry | LogMessage) => boolean,
+    docker: EngineClient | undefined,
+  ) {
+    const { logStore, usageFile } = data;
     this.#calls = new Responder({ send }, this.#handlers(), { failureOf: abortedWith });
-    const docker =
-      engineSocket === undefined ? undefined : engineClient({ socketPath: engineSocket });
     const warn = (fields: object, text: string): void =>
       void send(logMessage('warn', text, fields));
     const kernel = new Kernel();

@@ -4,6 +4,7 @@ import type { ServerResponse } from 'node:http';
 import { test, type TestContext } from 'node:test';
 import { MockEngine } from '../../../../../test/support/mock-engine.ts';
 import { until } from '../../../../../test/support/until.ts';
+import { dockerExecutor } from './executor.ts';
 import { engineClient } from '../../../../shared/host/docker/client.ts';
 import { Agenda } from '../../../../shared/kit/agenda.ts';
 import type { FromTasks, TaskThreadData } from '../../../../shared/lanes/tasks.ts';
@@ -90,7 +91,7 @@ function openThread(socketPath: string, disk: { task: Task }, isRemoved: boolean
   };
   const clock = { agenda: new Agenda(), nowMs: () => 0 };
   const log = { info: () => undefined, warn: () => undefined };
-  const executor = openExecutor(data, { clock, log, names: NO_NAMES });
+  const executor = openExecutor(data, { clock, log, names: NO_NAMES, dockerExecutor });
   const send = (message: FromTasks): boolean => {
     for (const bytes of message.t === 'statuses' ? message.statuses : [])
       disk.task = { ...disk.task, status: TaskStatus.decode(bytes) };
