@@ -12,6 +12,7 @@ import {
   OLD_PROGRAMS,
   prependPath,
 } from '../../../../test/support/program-versions.ts';
+import { useCheapResticKeys } from '../../../../test/support/cheap-keys.ts';
 import { Repository } from '../../../shared/restic/repository.ts';
 import { BackupRepository } from '../../../shared/wire/gen/backups.ts';
 import { VolumeRetention } from '../../../shared/wire/gen/volume_records.ts';
@@ -175,6 +176,7 @@ exec ${directory}/restic "$@"
 END
 chmod +x restic`);
       prependPath(t, sh('pwd').trim());
+      useCheapResticKeys(t);
       await repository.init();
       await assert.rejects(backUp(false), /: restic cannot read every file/);
       assert.equal(sh('ls r/snapshots'), '');
@@ -193,6 +195,7 @@ chmod +x restic`);
     async (t) => {
       prependPath(t, directory);
       const { repository, backUp, sh } = site(t);
+      useCheapResticKeys(t);
       await repository.init();
       sh(`echo 1 >_data/a; printf %200s x >r/snapshots/${'d'.repeat(64)}`);
       const made = [(await backUp(false)).id, (await backUp(false)).id];
@@ -214,6 +217,7 @@ chmod +x restic`);
       const { repository, backUp, sh } = site(t, { 's3.bucket-lookup': 'dns' });
       const MIB = 2 ** 20;
       sh('cd _data; head -c 2M /dev/urandom >a; cat a >b; truncate -s 16M sparse');
+      useCheapResticKeys(t);
       await repository.init();
       const { bytes, holeBytes } = await repository.sizes((await backUp(false)).id);
       assert.deepEqual([bytes / MIB, Math.round(holeBytes / MIB)], [20, 16]);

@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { needsRestic } from '../../../../../test/support/backup-programs.ts';
+import { useCheapResticKeys, useCheapStateKeys } from '../../../../../test/support/cheap-keys.ts';
 import {
   CreateBackupTargetRequest,
   StoredBackupTarget,
@@ -31,6 +32,8 @@ import { ClusterState } from './cluster-state.ts';
 import { createTarget, removeTarget } from './targets.ts';
 
 test('a target with the backups of another cluster', needsRestic, async (t) => {
+  useCheapResticKeys(t);
+  useCheapStateKeys(t);
   await using root = await mkdtempDisposable(join(tmpdir(), 'skein-catalog-'));
   const at = (...path: readonly string[]): string => join(root.path, ...path);
   const { signal } = t;
@@ -254,6 +257,8 @@ test(
   '[BAK81] a state that the cluster has no record of saving is kept, and is not passed over',
   needsRestic,
   async (t) => {
+    useCheapResticKeys(t);
+    useCheapStateKeys(t);
     await using root = await mkdtempDisposable(join(tmpdir(), 'skein-catalog-'));
     const { signal } = t;
     const location = join(root.path, 'vault');

@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { needsRestic } from '../../../../../test/support/backup-programs.ts';
 import { until } from '../../../../../test/support/until.ts';
+import { useCheapStateKeys } from '../../../../../test/support/cheap-keys.ts';
 import {
   type BackupOptions,
   Repository,
@@ -21,6 +22,7 @@ import { benchTerm } from './testing/term.ts';
 import { unknownBackups } from './unknown.ts';
 
 test("a leader's saves of its state", needsRestic, async (t) => {
+  useCheapStateKeys(t);
   await using root = await mkdtempDisposable(join(tmpdir(), 'skein-state-'));
   const location = root.path;
   await mkdir(join(location, 'cluster/snapshots'), { recursive: true });

@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { needsRestic } from '../../../../../test/support/backup-programs.ts';
+import { useCheapResticKeys, useCheapStateKeys } from '../../../../../test/support/cheap-keys.ts';
 import { CreateBackupTargetRequest } from '../../../../shared/wire/gen/backups.ts';
 import {
   VolumeBackupSettings,
@@ -23,6 +24,8 @@ import { createTarget } from './targets.ts';
 import { changeState } from './volume-backup.ts';
 
 test('a target that loses files', needsRestic, async (t) => {
+  useCheapResticKeys(t);
+  useCheapStateKeys(t);
   await using root = await mkdtempDisposable(join(tmpdir(), 'skein-lost-'));
   const at = (...path: readonly string[]): string => join(root.path, ...path);
   const { signal } = t;
