@@ -1,7 +1,7 @@
 /** Virtual time for code that imports `setTimeout` from `node:timers/promises`. */
 import { syncBuiltinESMExports } from 'node:module';
 import type { TestContext } from 'node:test';
-import { setImmediate as nextTurn } from 'node:timers/promises';
+import timers, { setImmediate as nextTurn } from 'node:timers/promises';
 
 const STEP_MS = 50;
 
@@ -19,4 +19,16 @@ export function virtualTime(t: TestContext): (ms: number) => Promise<void> {
       await nextTurn();
     }
   };
+}
+
+/** For tests with real sockets: until the test ends, each sleep of exactly this length takes one step. */
+export function shortenSleeps(t: TestContext, lengthMs: number): void {
+  const { setTimeout: sleep } = timers;
+  const shortened: typeof sleep = (ms, ...rest) => sleep(ms === lengthMs ? STEP_MS : ms, ...rest);
+  const { mock } = t.mock.method(timers, 'setTimeout', shortened);
+  syncBuiltinESMExports();
+  t.after(() => {
+    mock.restore();
+    syncBuiltinESMExports();
+  });
 }

@@ -3,9 +3,10 @@ import { test } from 'node:test';
 import { TestEdge } from '../../../test/support/edge.ts';
 import { TIMEOUT_MS } from '../../../test/support/mesh.ts';
 import { until } from '../../../test/support/until.ts';
+import { shortenSleeps } from '../../../test/support/virtual-time.ts';
 import { testCluster } from '../../main/cluster/ca/testing/identities.ts';
 import { LOSSES_REASON, TIMEOUTS_REASON } from '../../shared/model/routes/http-routes.ts';
-import { Outages } from './outages.ts';
+import { Outages, PROBE_MS } from './outages.ts';
 
 test('[EDG98] three timeouts in a row are an outage, until a task responds', async () => {
   await using edge = await TestEdge.start(await testCluster(), { route: { timeoutMs: 100 } });
@@ -23,7 +24,8 @@ test('[EDG98] three timeouts in a row are an outage, until a task responds', asy
   await until('the outage ends', TIMEOUT_MS, () => outages()?.length === 0);
 });
 
-test('[EDG99] timeouts end without another visitor if the probe has failed too, and responds again', async () => {
+test('[EDG99] timeouts end without another visitor if the probe has failed too, and responds again', async (t) => {
+  shortenSleeps(t, PROBE_MS);
   const reports: number[] = [];
   let probes = 0;
   const outages = new Outages(
@@ -59,7 +61,8 @@ test('[EDG98] three closed connections in a row are an outage, unless the task r
   await until('the outage ends', TIMEOUT_MS, () => outages()?.length === 0);
 });
 
-test('[EDG16] an outage that a visitor has met ends without another visitor', async () => {
+test('[EDG16] an outage that a visitor has met ends without another visitor', async (t) => {
+  shortenSleeps(t, PROBE_MS);
   await using edge = await TestEdge.start(await testCluster(), { limits: { holdMs: 100 } });
   const outages = () => edge.received.findLast((message) => message.t === 'outages')?.outages;
   assert.equal((await edge.client('HTTP/2').fetch('/')).status, 503);

@@ -6,7 +6,7 @@ import type { EdgeBackends, EdgeOutage } from '../../shared/wire/gen/edge.ts';
 
 /** Without requests, nothing shows that an outage has ended. */
 const FORGET_MS = 300_000;
-const PROBE_MS = 5000;
+export const PROBE_MS = 5000;
 const MAX = { outages: 100, reason: 200 } as const;
 /** A single failed request is no outage. */
 const FAILURES_MIN = 3;

@@ -4,10 +4,13 @@ import { test } from 'node:test';
 import { PLACES, TestEdge } from '../../../test/support/edge.ts';
 import { TIMEOUT_MS } from '../../../test/support/mesh.ts';
 import { until } from '../../../test/support/until.ts';
+import { shortenSleeps } from '../../../test/support/virtual-time.ts';
+import { PROBE_MS } from './outages.ts';
 import { testCluster } from '../../main/cluster/ca/testing/identities.ts';
 
 for (const place of PLACES) {
-  test(`[EDG61] the check tells a task's status from the proxy's own, on ${place}`, async () => {
+  test(`[EDG61] the check tells a task's status from the proxy's own, on ${place}`, async (t) => {
+    shortenSleeps(t, PROBE_MS);
     await using edge = await TestEdge.start(await testCluster(), {
       place,
       limits: { holdMs: 1500 },

@@ -11,10 +11,13 @@ import {
   TIMEOUT_MS,
 } from '../../../test/support/mesh.ts';
 import { until } from '../../../test/support/until.ts';
+import { shortenSleeps } from '../../../test/support/virtual-time.ts';
+import { HOLD_MS } from '../../shared/host/peers/hold.ts';
 import { NO_PORT_OPTIONS } from '../../shared/model/networks/port-options.ts';
 import { RefusingTasks } from './refusing-tasks.ts';
 
-test('[MSH3] [MSH61] a port reports its task that refuses connections', async () => {
+test('[MSH3] [MSH61] a port reports its task that refuses connections', async (t) => {
+  shortenSleeps(t, HOLD_MS);
   await using mesh = new TestMesh(['127.0.0.1']);
   const port = await freePort();
   mesh.routes(service(port, { holdSeconds: 1 }));
