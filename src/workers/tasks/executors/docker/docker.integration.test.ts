@@ -83,7 +83,7 @@ function programTask(program: Program): Task {
     case 'exit':
       return taskOf(shell(`echo out; echo err >&2; exit ${program.code}`));
     case 'serve':
-      return taskOf(shell('trap "exit 0" TERM; echo on; while :; do sleep 0.05; done'));
+      return taskOf(shell('trap "exit 0" TERM; echo on; while :; do sleep 600 & wait; done'));
     case 'resist':
       break;
   }
@@ -132,10 +132,10 @@ const labelsFor = (keys: string): Readonly<Record<string, string>> =>
 const go = (): Cancellation => new Cancellation();
 
 const probe = (check: string, extra = {}): Init<ContainerSpec> => ({
-  ...shell('trap "exit 0" TERM; while :; do sleep 0.05; done'),
+  ...shell('trap "exit 0" TERM; while :; do sleep 600 & wait; done'),
   healthcheck: {
     test: ['CMD-SHELL', check],
-    interval: { nanos: 100e6 },
+    interval: { nanos: 300e6 },
     timeout: { seconds: 5 },
     retries: 1,
     ...extra,
@@ -145,7 +145,7 @@ const probe = (check: string, extra = {}): Init<ContainerSpec> => ({
 const checkedImageTask = (labels: Record<string, string>, init: TaskInit = {}): Task => {
   const own = { [DEFAULTS_LABEL]: COMPOSE_DEFAULTS, [SOURCE_LABEL]: 'image', ...labels };
   const serviceAnnotations = { name: 'web', labels: { ...own, [START_TIMEOUT_LABEL]: '1s' } };
-  const program = shell('trap "exit 0" TERM; while :; do sleep 0.05; done');
+  const program = shell('trap "exit 0" TERM; while :; do sleep 600 & wait; done');
   return taskOf({ ...program, image: 'checked' }, { ...init, serviceAnnotations });
 };
 
@@ -499,7 +499,7 @@ describe('docker', { skip: skip ?? false }, () => {
 
   test("[DOC122] [DOC123] an image's check stops only a task that replaces a serving one", async () => {
     const { docker } = ownEngine();
-    const Healthcheck = { Test: ['CMD', 'cat', '/tmp/fine'], Interval: 100e6, Retries: 1 };
+    const Healthcheck = { Test: ['CMD', 'cat', '/tmp/fine'], Interval: 300e6, Retries: 1 };
     const template = await docker.createContainer({ Image: IMAGE, Cmd: ['true'], Healthcheck });
     await template.commit({ repo: 'checked' });
     await template.remove();
@@ -613,7 +613,10 @@ describe('docker', { skip: skip ?? false }, () => {
 
   test('[DOC7] tasks of one network reach each other by name at their own addresses', async () => {
     await using server = make(
-      taskOf(shell('trap "exit 0" TERM; while :; do sleep 0.05; done'), attached('10.77.1.10')),
+      taskOf(
+        shell('trap "exit 0" TERM; while :; do sleep 600 & wait; done'),
+        attached('10.77.1.10'),
+      ),
     );
     await run(server);
     const script = 'ip addr; nslookup web; nslookup alias1; ping -c 1 -W 5 10.77.1.10';
@@ -696,7 +699,7 @@ describe('docker', { skip: skip ?? false }, () => {
 
   test('[DOC8] published ports are told, each once, also when the engine chose', async () => {
     const { HOST, INGRESS } = PortConfigPublishMode;
-    const task = taskOf(shell('trap "exit 0" TERM; while :; do sleep 0.05; done'), {
+    const task = taskOf(shell('trap "exit 0" TERM; while :; do sleep 600 & wait; done'), {
       networks: [network('net2')],
       endpoint: { ports: [port(80, 8080, HOST), port(81, 0, HOST), port(82, 8082, INGRESS)] },
     });

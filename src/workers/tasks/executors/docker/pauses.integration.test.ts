@@ -4,6 +4,7 @@ import { Readable } from 'node:stream';
 import { after, before, describe, test, type TestContext } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { until } from '../../../../../test/support/until.ts';
+import { longTest, RUNS_LONG } from '../../../../../test/support/long.ts';
 import { closeGate } from '../../../../shared/host/docker/pause-gate.ts';
 import { Cancellation } from '../../../../shared/host/tasks/cancellation.ts';
 import { CancelledError } from '../../../../shared/host/tasks/errors.ts';
@@ -126,7 +127,7 @@ describe('paused containers', { skip: await whyNoEngine(), concurrency: true }, 
   }
 
   test('[DOC105] a pause does not end the start period, also across a restart of the worker', async (t) => {
-    const often = durationOf(200);
+    const often = durationOf(400);
     const { controller, adopt, started, container, shell, capture } = await launch(t, {
       test: CHECK,
       interval: often,
@@ -166,25 +167,28 @@ describe('paused containers', { skip: await whyNoEngine(), concurrency: true }, 
     await assert.rejects(capturing(started), UNHEALTHY);
   });
 
-  test('[DOC105] a pause longer than the interval and the timeout fails no check', async (t) => {
-    const { controller, started, shell, capture, checksReach } = await launch(t, {
-      test: ['CMD-SHELL', 'echo >>/tmp/checks; sleep 0.3'],
-      interval: durationOf(100),
-      timeout: durationOf(4000),
-      retries: 1,
-    });
-    await started;
-    const cancellation = go();
-    const waited = assert.rejects(controller.wait(cancellation), CancelledError);
-    await capture();
-    await shell(': >/tmp/checks');
-    await checksReach(1);
-    await capture(() => sleep(4500));
-    await shell(': >/tmp/checks');
-    await checksReach(3);
-    cancellation.cancel();
-    await waited;
-  });
+  longTest(
+    '[DOC105] a pause longer than the interval and the timeout fails no check',
+    async (t) => {
+      const { controller, started, shell, capture, checksReach } = await launch(t, {
+        test: ['CMD-SHELL', 'echo >>/tmp/checks; sleep 0.3'],
+        interval: durationOf(100),
+        timeout: durationOf(4000),
+        retries: 1,
+      });
+      await started;
+      const cancellation = go();
+      const waited = assert.rejects(controller.wait(cancellation), CancelledError);
+      await capture();
+      await shell(': >/tmp/checks');
+      await checksReach(1);
+      await capture(() => sleep(4500));
+      await shell(': >/tmp/checks');
+      await checksReach(3);
+      cancellation.cancel();
+      await waited;
+    },
+  );
 
   test("[ACC12] commands and file copies wait for a capture's pause, but not for a user's", async (t) => {
     const { started, container, access, shell, capture, capturing } = await launch(t);
@@ -198,7 +202,8 @@ describe('paused containers', { skip: await whyNoEngine(), concurrency: true }, 
     await Promise.all(calls);
     assert.deepEqual(order, ['waits']);
     const many = async (): Promise<void> => {
-      for (let run = 0; run < 10; run += 1) assert.equal(await shell('echo ok'), 'ok\n');
+      for (let run = 0; run < (RUNS_LONG ? 10 : 4); run += 1)
+        assert.equal(await shell('echo ok'), 'ok\n');
     };
     await capturing(many());
     await container.pause();

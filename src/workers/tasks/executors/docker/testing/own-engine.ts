@@ -143,7 +143,7 @@ export class OwnEngine implements AsyncDisposable {
       `--data-root=${at('data')}`,
       `--exec-root=${at('exec')}`,
       `--pidfile=${at('dockerd.pid')}`,
-      '--storage-driver=vfs',
+      '--storage-driver=overlay2',
       '--bridge=none',
       '--iptables=false',
       '--ip-masq=false',

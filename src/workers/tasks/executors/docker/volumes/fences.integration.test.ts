@@ -8,6 +8,8 @@ import { basename, join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import { NEW_PROGRAMS, OLD_PROGRAMS } from '../../../../../../test/support/program-versions.ts';
 import { until } from '../../../../../../test/support/until.ts';
+import { RUNS_LONG } from '../../../../../../test/support/long.ts';
+import { defaultEngineVersion } from '../testing/engine-versions.ts';
 import {
   bridgeSettings,
   networkingConfig,
@@ -40,6 +42,11 @@ function lease(fences: Fences, seconds: number | undefined, leaseMs = LEASE_MS):
 }
 const enforce = async (fences: Fences): Promise<void> =>
   assert.deepEqual(await fences.enforce(), []);
+
+/** CI runs this file on two versions of Docker, and gives each of them one nft. */
+const NFT_VERSIONS = RUNS_LONG
+  ? [OLD_PROGRAMS, NEW_PROGRAMS]
+  : [defaultEngineVersion() === '20.10' ? OLD_PROGRAMS : NEW_PROGRAMS];
 
 const skip = (await whyNoEngine()) ?? (OLD_PROGRAMS.skip || NEW_PROGRAMS.skip);
 
@@ -92,7 +99,7 @@ describe('fences', { skip }, () => {
     };
   }
 
-  for (const { name, directory } of [OLD_PROGRAMS, NEW_PROGRAMS]) {
+  for (const { name, directory } of NFT_VERSIONS) {
     test(`[FENCE1] [FENCE2] with the nft of ${name}, a session is answered only during the lease`, async () => {
       useNft(directory);
       await using writer = await createWriter();
@@ -133,7 +140,7 @@ describe('fences', { skip }, () => {
       const extend = (seconds: number): Promise<void> =>
         extendFence(table, {
           name: 'data',
-          untilUptimeMs: (uptime() + seconds) * 1000,
+          untilUptimeMs: Math.round((uptime() + seconds) * 1000),
           leaseMs: LEASE_MS,
         });
       await extend(2);
