@@ -4,13 +4,14 @@ import { after, before, describe, test } from 'node:test';
 import { Node, Service } from '../../shared/wire/gen/objects.ts';
 import { type ControlSocket, openControlSocket } from '../cli/testing/control-socket.ts';
 import { tryRun } from '../../../test/support/run.ts';
+import { SKEIN } from '../../../test/support/skein-command.ts';
 
 const ROOT = join(import.meta.dirname, '..', '..', '..');
 
 /** What bash offers after `line`, by the file that packages install. */
 async function offered(...line: readonly string[]): Promise<readonly string[]> {
   const script = `
-    skein() { "${ROOT}/bin/skein" "$@"; }
+    skein() { "${SKEIN}" "$@"; }
     source "${ROOT}/packaging/completions/skein.bash"
     COMP_WORDS=(skein "$@"); COMP_CWORD=$#
     _skein

@@ -5,6 +5,7 @@ import { describe, test } from 'node:test';
 import { configuration } from './configuration.ts';
 import { COMMANDS } from './index.ts';
 import { DAILY_COMMANDS, GROUPS } from '../cli/root-help.ts';
+import { SKEIN } from '../../../test/support/skein-command.ts';
 
 const ENTRY = join(import.meta.dirname, '..', '..', '..', 'bin', 'skein.ts');
 
@@ -51,7 +52,7 @@ describe('what a run loads', () => {
 });
 
 const printed = (...words: readonly string[]): string =>
-  execFileSync(process.execPath, [ENTRY, ...words], { encoding: 'utf8' });
+  execFileSync(SKEIN, words, { encoding: 'utf8' });
 
 describe('skein --help', () => {
   test('lists the daily commands first, then the groups, each entry with its summary', () => {
@@ -78,7 +79,7 @@ describe('skein --help', () => {
 });
 
 test("the error for a missing argument omits oclif's note on flags with several values", () => {
-  const { stderr } = spawnSync(process.execPath, [ENTRY, 'node', 'update'], { encoding: 'utf8' });
+  const { stderr } = spawnSync(SKEIN, ['node', 'update'], { encoding: 'utf8' });
   assert.match(stderr, /^Error: Missing 1 required arg/);
   assert.doesNotMatch(stderr, /Note:|multiple|Alternatively/);
 });

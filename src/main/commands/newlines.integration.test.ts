@@ -4,11 +4,10 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { tryRun } from '../../../test/support/run.ts';
+import { SKEIN } from '../../../test/support/skein-command.ts';
 import { Node } from '../../shared/wire/gen/objects.ts';
 import { prettyNode } from '../cli/present/pretty-node.ts';
 import { directory, fails, lines, run, socket, useCluster } from './testing/typed.ts';
-
-const SKEIN = join(import.meta.dirname, '..', '..', '..', 'bin', 'skein');
 
 describe('a newline in a value', () => {
   useCluster();

@@ -1,14 +1,13 @@
 /** `skein problems` against a manager that sends fixed lists. */
 import assert from 'node:assert/strict';
-import { join } from 'node:path';
 import { test } from 'node:test';
 import { tryRun } from '../../../test/support/run.ts';
+import { SKEIN } from '../../../test/support/skein-command.ts';
 import { Problem, ProblemList, ServiceConditionList } from '../../shared/wire/gen/problems.ts';
 import { openControlSocket } from '../cli/testing/control-socket.ts';
 import { implement } from '../cluster/rpc/service.ts';
 import { Code, RpcError } from '../../shared/rpc/errors.ts';
 
-const SKEIN = join(import.meta.dirname, '../../../bin/skein.ts');
 const CAUSE = 'node-down/node/a';
 
 const [node, unreachable, db] = [
@@ -39,7 +38,7 @@ async function skein(...flags: readonly string[]) {
   });
   await using socket = await openControlSocket({ services: [problems] });
   const args = ['problems', `--socket=${socket.path}`, ...flags];
-  const { code, stdout, stderr } = await tryRun(process.execPath, SKEIN, ...args);
+  const { code, stdout, stderr } = await tryRun(SKEIN, ...args);
   assert.equal(code, 1);
   assert.match(stderr, flags.includes('--watch') ? /the test has ended/ : /^$/);
   return stdout.trimEnd().split('\n');

@@ -13,10 +13,10 @@ async function inHome(t: TestContext, source: string): Promise<string> {
   t.after(() => rmSync(home, { recursive: true }));
   writeFileSync(join(home, 'compose.yaml'), 'services: { web: { image: a } }');
   // Without a PATH there is no ssh.
-  const { NODE_OPTIONS } = process.env;
+  const { NODE_OPTIONS, NODE_COMPILE_CACHE } = process.env;
   const options = {
     cwd: home,
-    env: { NODE_OPTIONS, HOME: home, PATH: home, XDG_RUNTIME_DIR: home },
+    env: { NODE_OPTIONS, NODE_COMPILE_CACHE, HOME: home, PATH: home, XDG_RUNTIME_DIR: home },
   };
   const args = ['--input-type=module', '--eval', source];
   return (await promisify(execFile)(process.execPath, args, options)).stdout;

@@ -10,16 +10,16 @@ import { withCluster } from '../cli/connection.ts';
 import { builtImageOf } from '../cli/images/run-image.ts';
 import { FakeTerminal } from '../cli/testing/control-socket.ts';
 import { directory, ready, run, socket, useCluster } from './testing/typed.ts';
+import { SKEIN } from '../../../test/support/skein-command.ts';
 
 describe('skein run', () => {
   useCluster();
 
   test('input that the caller reads too gets a note, unless -i passes it on', async () => {
     await using input = await open(import.meta.filename);
-    const skein = join(import.meta.dirname, '../../../bin/skein');
     for (const flags of [[], ['-i']]) {
       const args = ['run', '--socket', join(directory, 'absent.sock'), ...flags, 'web'];
-      const { stderr } = spawnSync('sh', ['-c', 'read first; "$@"; true', 'sh', skein, ...args], {
+      const { stderr } = spawnSync('sh', ['-c', 'read first; "$@"; true', 'sh', SKEIN, ...args], {
         stdio: [input.fd, 'pipe', 'pipe'],
         encoding: 'utf8',
       });
@@ -30,10 +30,9 @@ describe('skein run', () => {
 
   test('[ACC14] --detach says that it does not pass redirected input', async () => {
     await using input = await open(import.meta.filename);
-    const skein = join(import.meta.dirname, '../../../bin/skein');
     const args = ['run', '--socket', join(directory, 'absent.sock'), '--detach', 'web'];
     for (const stdin of [input.fd, 'ignore'] as const) {
-      const { stderr } = spawnSync(skein, args, {
+      const { stderr } = spawnSync(SKEIN, args, {
         stdio: [stdin, 'pipe', 'pipe'],
         encoding: 'utf8',
       });

@@ -7,12 +7,11 @@ import { HttpApi, startWithConsole } from '../../../../test/support/http-api.ts'
 import { Nodes, TIMEOUT_MS } from '../../../../test/support/nodes.ts';
 import { type Finished, tryRun } from '../../../../test/support/run.ts';
 import { until } from '../../../../test/support/until.ts';
+import { SKEIN } from '../../../../test/support/skein-command.ts';
 import type { Problem } from '../../../shared/wire/gen/problems.ts';
 import { NodeRole } from '../../../shared/wire/gen/types.ts';
 import { connect, createToken, listProblems, watchProblems } from '../../api.ts';
 import { changeLine, problemChanges } from '../../cli/present/problems.ts';
-
-const SKEIN = join(import.meta.dirname, '../../../../bin/skein.ts');
 
 const crashing = (stack: string) =>
   ({
@@ -40,7 +39,7 @@ test('the problems of a cluster with two managers', async (t) => {
   using a = connect(nodes.socket('a'));
   using b = connect(nodes.socket('b'));
   const skein = (...args: readonly string[]): Promise<Finished> =>
-    tryRun(process.execPath, SKEIN, 'problems', `--socket=${nodes.socket('b')}`, ...args);
+    tryRun(SKEIN, 'problems', `--socket=${nodes.socket('b')}`, ...args);
 
   await a.control.CreateService({ spec: crashing('shop') });
   const { service: blog } = await a.control.CreateService({ spec: crashing('blog') });

@@ -7,6 +7,7 @@ import { test } from 'node:test';
 import { Nodes, TIMEOUT_MS } from '../../../../test/support/nodes.ts';
 import { tryRun } from '../../../../test/support/run.ts';
 import { until } from '../../../../test/support/until.ts';
+import { SKEIN } from '../../../../test/support/skein-command.ts';
 import { claimPreview, inPreview } from '../../../shared/client/previews.ts';
 import { stackPolicyName } from '../../../shared/model/data/stack-policy.ts';
 import { STACK_LABEL } from '../../../shared/model/stack-names.ts';
@@ -18,7 +19,6 @@ import { readFacts } from '../../cli/doctor/production/facts.ts';
 import { VolumeRecord } from '../../../shared/wire/gen/volume_records.ts';
 import { volumeRecords } from '../volumes/stored.ts';
 
-const SKEIN = join(import.meta.dirname, '../../../../bin/skein.ts');
 const STACK = 'shop-pr-1';
 const NO_PROTECTION = /a preview has no backups or standby copies/;
 const CALL = inPreview(STACK);
@@ -56,7 +56,7 @@ test('a preview yields to other stacks', async (t) => {
   });
   const serviceId = (await control.CreateService({ spec: SPEC }, CALL)).service?.id ?? '';
   const skein = (...args: readonly string[]) =>
-    tryRun(process.execPath, SKEIN, ...args, `--socket=${nodes.socket('a')}`);
+    tryRun(SKEIN, ...args, `--socket=${nodes.socket('a')}`);
   const seriesOf = async (stack: string): Promise<unknown> => {
     const { families } = await metrics.GetMetrics({ of: 'cluster', stack });
     return ['skein_preview_info', 'skein_problem_start_timestamp_seconds'].map((wanted) =>
