@@ -10,7 +10,7 @@ import { outcomes, reportOf } from './compose/run.ts';
 import { RUNS_LONG } from './support/long.ts';
 
 const skip = !hasCompose() && NO_COMPOSE;
-const SEEDS = RUNS_LONG ? 100 : 20;
+const SEEDS = RUNS_LONG ? 100 : 10;
 
 test(
   `projects from seeds 1 to ${SEEDS} mean what they mean to Docker Compose`,

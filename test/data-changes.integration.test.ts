@@ -20,6 +20,7 @@ import {
   withOlderLeader,
 } from './support/data-lab.ts';
 import { type DockerApi, serveDockerApi } from './support/docker-api.ts';
+import { RUNS_LONG } from './support/long.ts';
 import { updateMountsRecord } from '../src/main/workloads/volumes/node-data/stored.ts';
 import { realEnv } from '../src/main/env.ts';
 
@@ -477,9 +478,6 @@ describe('each mount through each client', () => {
     test(`[CHG1] each client refuses, warns of or accepts this change as expected for each mount: ${title}`, async () => {
       await using api = await serveDockerApi(socket.path);
       for (const client of CLIENTS.filter((each) => change.absent?.[each] === undefined)) {
-        const outcomes: string[] = [];
-        for (const mount of Object.values(MOUNTS))
-          outcomes.push(await outcomeOf(client, change, await prepare(api, change, mount)));
         const isCompose = client !== 'command' && client !== 'docker';
         const strict =
           (client === 'older leader' ? change.olderOutcomes : undefined) ??
@@ -488,7 +486,21 @@ describe('each mount through each client', () => {
         const expected = change.lenient?.includes(client)
           ? strict.replaceAll('refused', 'warned')
           : strict;
-        assert.deepEqual({ [client]: outcomes }, { [client]: expected.split(' ') });
+        const cells = Object.entries(MOUNTS).map(([name, mount], at) => ({
+          name,
+          mount,
+          outcome: expected.split(' ')[at],
+        }));
+        // The clients share the library's rules, so CI gives each of the others one mount, which is not safe if possible.
+        const one = cells.find(({ outcome }) => outcome !== 'safe') ?? cells[0] ?? assert.fail();
+        const isWhole =
+          RUNS_LONG ||
+          client === 'library' ||
+          (client === 'older leader' && change.olderOutcomes !== undefined);
+        for (const { name, mount, outcome } of isWhole ? cells : [one]) {
+          const found = await outcomeOf(client, change, await prepare(api, change, mount));
+          assert.deepEqual([client, name, found], [client, name, outcome]);
+        }
       }
     });
   }

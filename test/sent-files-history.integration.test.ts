@@ -110,7 +110,7 @@ async function live(t: TestContext, steps: readonly (readonly [string, string])[
 
 const histories = await fc.sample(fc.array(STEP, { minLength: 40, maxLength: 40 }), {
   seed: Number(TEST_SEED),
-  numRuns: RUNS_LONG ? 40 : 3,
+  numRuns: RUNS_LONG ? 40 : 1,
 });
 
 for (const [index, steps] of histories.entries()) {

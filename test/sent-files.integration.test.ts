@@ -4,6 +4,7 @@ import { createHash } from 'node:crypto';
 import * as fs from 'node:fs';
 import { test } from 'node:test';
 import { openSentLab } from './support/sent-lab.ts';
+import { longTest, RUNS_LONG } from './support/long.ts';
 
 const AS_ROOT = { skip: process.getuid?.() !== 0 && 'only root can change owners' };
 const SQLITE = 'SQLite format 3\0';
@@ -27,7 +28,7 @@ test('[REM17] [SENT8] an ignored path follows the laptop until a container write
   assert.deepEqual(volume.files(), { 'data/seed': '1', 'dist/a': '2', 'dist/mounted': '' });
 });
 
-for (const isOlder of [false, true]) {
+for (const isOlder of RUNS_LONG ? [false, true] : [false]) {
   const sender = isOlder ? 'version 0.3' : 'this version';
   test(`[REM25] a clone keeps the ignored files and empty directories that ${sender} has sent`, async (t) => {
     const { laptop, clone, volume, state } = await openSentLab(t);
@@ -50,33 +51,39 @@ for (const isOlder of [false, true]) {
   });
 }
 
-test('[REM25] a rollback deletes what a later release has put into an empty directory', async (t) => {
-  const { laptop, clone, volume, rollback } = await openSentLab(t);
-  laptop.write({ page: '1' });
-  fs.mkdirSync(laptop.at('lib'));
-  laptop.commit();
-  await laptop.deploy();
-  laptop.write({ page: '2' });
-  laptop.commit();
-  await clone().deploy();
-  laptop.write({ 'lib/new.js': '3' });
-  await laptop.deploy();
-  await rollback();
-  assert.deepEqual([volume.files(), fs.existsSync(volume.at('lib'))], [{ page: '2' }, true]);
-});
+longTest(
+  '[REM25] a rollback deletes what a later release has put into an empty directory',
+  async (t) => {
+    const { laptop, clone, volume, rollback } = await openSentLab(t);
+    laptop.write({ page: '1' });
+    fs.mkdirSync(laptop.at('lib'));
+    laptop.commit();
+    await laptop.deploy();
+    laptop.write({ page: '2' });
+    laptop.commit();
+    await clone().deploy();
+    laptop.write({ 'lib/new.js': '3' });
+    await laptop.deploy();
+    await rollback();
+    assert.deepEqual([volume.files(), fs.existsSync(volume.at('lib'))], [{ page: '2' }, true]);
+  },
+);
 
-test('[REM25] a file that leaves Git to be ignored stays, and a tracked one beside it follows', async (t) => {
-  const { laptop, clone, volume } = await openSentLab(t);
-  laptop.write({ users: '1', readme: '1' });
-  laptop.commit();
-  await laptop.deploy();
-  volume.write({ row: 'real' });
-  laptop.git('rm', '--cached', 'app/users');
-  laptop.write({ '../.gitignore': 'app\n', readme: '2', test: 'local' });
-  laptop.commit();
-  for (const from of [clone(), laptop]) await from.deploy();
-  assert.deepEqual(volume.files(), { users: '1', readme: '2', row: 'real' });
-});
+longTest(
+  '[REM25] a file that leaves Git to be ignored stays, and a tracked one beside it follows',
+  async (t) => {
+    const { laptop, clone, volume } = await openSentLab(t);
+    laptop.write({ users: '1', readme: '1' });
+    laptop.commit();
+    await laptop.deploy();
+    volume.write({ row: 'real' });
+    laptop.git('rm', '--cached', 'app/users');
+    laptop.write({ '../.gitignore': 'app\n', readme: '2', test: 'local' });
+    laptop.commit();
+    for (const from of [clone(), laptop]) await from.deploy();
+    assert.deepEqual(volume.files(), { users: '1', readme: '2', row: 'real' });
+  },
+);
 
 test('[REM26] a changed build that a cache holds back is dangerous, and changed data is not', async (t) => {
   const { laptop, volume } = await openSentLab(t);
@@ -99,30 +106,33 @@ test('[REM26] a changed build that a cache holds back is dangerous, and changed 
   assert.doesNotMatch((await laptop.deploy()).dangers.join(), /your changes/);
 });
 
-test("[REM20] a rollback to a clone's release restores the ignored files that ran with it", async (t) => {
-  const { laptop, clone, volume, rollback } = await openSentLab(t);
-  laptop.write({ '../.gitignore': '.env\ndist\n', 'only/.env': 'good', 'dist/a': 'old' });
-  laptop.commit();
-  await laptop.deploy();
-  for (const [page, built] of [{ 'dist/a': 'good' }, {}, {}].entries()) {
-    laptop.write({ page: String(page) });
+longTest(
+  "[REM20] a rollback to a clone's release restores the ignored files that ran with it",
+  async (t) => {
+    const { laptop, clone, volume, rollback } = await openSentLab(t);
+    laptop.write({ '../.gitignore': '.env\ndist\n', 'only/.env': 'good', 'dist/a': 'old' });
     laptop.commit();
-    const ci = clone();
-    ci.write(built);
-    await ci.deploy();
-  }
-  laptop.write({ 'dist/a': 'good' });
-  assert.equal((await laptop.deploy()).isChanged, false);
-  laptop.write({ 'only/.env': 'bad', 'dist/a': 'bad', 'new/.env': '1' });
-  await laptop.deploy();
-  await volume.move();
-  assert.deepEqual((await rollback()).dangers, []);
-  assert.deepEqual(volume.files(), {
-    page: '2',
-    'only/.env': 'good',
-    'dist/a': 'good',
-  });
-});
+    await laptop.deploy();
+    for (const [page, built] of [{ 'dist/a': 'good' }, {}, {}].entries()) {
+      laptop.write({ page: String(page) });
+      laptop.commit();
+      const ci = clone();
+      ci.write(built);
+      await ci.deploy();
+    }
+    laptop.write({ 'dist/a': 'good' });
+    assert.equal((await laptop.deploy()).isChanged, false);
+    laptop.write({ 'only/.env': 'bad', 'dist/a': 'bad', 'new/.env': '1' });
+    await laptop.deploy();
+    await volume.move();
+    assert.deepEqual((await rollback()).dangers, []);
+    assert.deepEqual(volume.files(), {
+      page: '2',
+      'only/.env': 'good',
+      'dist/a': 'good',
+    });
+  },
+);
 
 test('[CHG30] a rollback that cannot undo an ignored path is dangerous', async (t) => {
   const { laptop, state, rollback } = await openSentLab(t);
@@ -136,17 +146,20 @@ test('[CHG30] a rollback that cannot undo an ignored path is dangerous', async (
   assert.match((await rollback()).dangers.join(), /does not undo changes to \.\/app\/\.env:/);
 });
 
-test("[SENT8] a copy of the project without Git leaves what is known to be production's", async (t) => {
-  const { laptop, volume } = await openSentLab(t);
-  laptop.write({ '../.gitignore': 'data\n', 'data/orders': '1' });
-  laptop.commit();
-  await laptop.deploy();
-  volume.write({ 'data/orders': 'real' });
-  laptop.remove('../.git');
-  laptop.write({ 'data/orders': 'test', page: '1' });
-  assert.match((await laptop.deploy()).text, /hold back/);
-  assert.deepEqual(volume.files(), { 'data/orders': 'real', page: '1' });
-});
+longTest(
+  "[SENT8] a copy of the project without Git leaves what is known to be production's",
+  async (t) => {
+    const { laptop, volume } = await openSentLab(t);
+    laptop.write({ '../.gitignore': 'data\n', 'data/orders': '1' });
+    laptop.commit();
+    await laptop.deploy();
+    volume.write({ 'data/orders': 'real' });
+    laptop.remove('../.git');
+    laptop.write({ 'data/orders': 'test', page: '1' });
+    assert.match((await laptop.deploy()).text, /hold back/);
+    assert.deepEqual(volume.files(), { 'data/orders': 'real', page: '1' });
+  },
+);
 
 test('[SENT14] a written file outlasts its deletion from the project, and the rollback of that', async (t) => {
   const { laptop, volume, rollback } = await openSentLab(t);
@@ -177,32 +190,40 @@ test("[REM27] a new ignored file is held back beside a container's ignored file"
   assert.deepEqual(volume.files(), { ...written, ...following });
 });
 
-test('[REM26] [REM27] a file that both sides have written is data, unless Git ignores it by its name', async (t) => {
-  const { laptop, volume } = await openSentLab(t);
-  const ignores = '*.log\n*.sqlite3\nsettings.yml\nstate.json\nlocal.db\ngenerated.yml\n';
-  const database = 'SQLite format 3\0';
-  laptop.write({ '../.gitignore': ignores, a: '1', 'db.sqlite3': database, 'local.db': database });
-  laptop.write({ 'app.log': '1', 'settings.yml': '1', 'state.json': '' });
-  laptop.commit();
-  await laptop.deploy();
-  const written = [
-    'app.log',
-    'new.log',
-    'db.sqlite3',
-    'settings.yml',
-    'state.json',
-    'generated.yml',
-  ];
-  volume.write(Object.fromEntries(written.map((path) => [path, 'real'])));
-  laptop.write({ a: '2', 'app.log': 'test', 'new.log': 'test', 'state.json': '[1]' });
-  assert.deepEqual((await laptop.deploy()).dangers, []);
-  laptop.write({ 'settings.yml': '2', 'generated.yml': '2' });
-  assert.match(
-    (await laptop.deploy()).dangers.join(),
-    /do not get \.\/app\/generated\.yml, .*your changes to \.\/app\/settings\.yml, /,
-  );
-  assert.ok(written.every((path) => volume.files()[path] === 'real'));
-});
+longTest(
+  '[REM26] [REM27] a file that both sides have written is data, unless Git ignores it by its name',
+  async (t) => {
+    const { laptop, volume } = await openSentLab(t);
+    const ignores = '*.log\n*.sqlite3\nsettings.yml\nstate.json\nlocal.db\ngenerated.yml\n';
+    const database = 'SQLite format 3\0';
+    laptop.write({
+      '../.gitignore': ignores,
+      a: '1',
+      'db.sqlite3': database,
+      'local.db': database,
+    });
+    laptop.write({ 'app.log': '1', 'settings.yml': '1', 'state.json': '' });
+    laptop.commit();
+    await laptop.deploy();
+    const written = [
+      'app.log',
+      'new.log',
+      'db.sqlite3',
+      'settings.yml',
+      'state.json',
+      'generated.yml',
+    ];
+    volume.write(Object.fromEntries(written.map((path) => [path, 'real'])));
+    laptop.write({ a: '2', 'app.log': 'test', 'new.log': 'test', 'state.json': '[1]' });
+    assert.deepEqual((await laptop.deploy()).dangers, []);
+    laptop.write({ 'settings.yml': '2', 'generated.yml': '2' });
+    assert.match(
+      (await laptop.deploy()).dangers.join(),
+      /do not get \.\/app\/generated\.yml, .*your changes to \.\/app\/settings\.yml, /,
+    );
+    assert.ok(written.every((path) => volume.files()[path] === 'real'));
+  },
+);
 
 test('[REM33] a repository without commits deploys, and one that Git cannot read does not', async (t) => {
   const { laptop } = await openSentLab(t);
@@ -241,7 +262,7 @@ test('[CHG16] a clone without its submodule is dangerous', async (t) => {
   assert.match((await clone().deploy()).dangers.join(), /checkout lacks: .*theme\/css\/a/);
 });
 
-test("[SENT8] a rollback to a release of version 0.3 leaves production's data", async (t) => {
+longTest("[SENT8] a rollback to a release of version 0.3 leaves production's data", async (t) => {
   const { laptop, volume, state, rollback } = await openSentLab(t);
   state.isLeaderOlder = true;
   for (const text of ['1', '2']) {
@@ -284,36 +305,42 @@ test('[SENT15] a deploy names the files that stay in a build, and a rollback del
   assert.equal(volume.files()['dist/plugins/crash'], '1');
 });
 
-test('[SENT15] a rollback to a release of version 0.3 deletes what a later deploy added to its build', async (t) => {
-  const { laptop, volume, state, rollback } = await openSentLab(t);
-  state.isLeaderOlder = true;
-  laptop.write({ 'dist/a': '1', 'media/.gitkeep': '' });
-  await laptop.deploy();
-  state.isLeaderOlder = false;
-  laptop.write({
-    '../.gitignore': 'dist\napp/media/*\n!.gitkeep\n',
-    'dist/crash': '1',
-    'media/a': '1',
-  });
-  laptop.commit();
-  await laptop.deploy();
-  assert.match((await rollback()).text, /delete dist\/crash/);
-  assert.deepEqual(volume.files(), { 'dist/a': '1', 'media/.gitkeep': '', 'media/a': '1' });
-});
-
-test('[SENT15] a deploy from a machine whose clock is behind deletes no ignored file', async (t) => {
-  const { laptop, volume } = await openSentLab(t);
-  laptop.write({ '../.gitignore': 'media\n', 'media/a': '1', 'media/b': '1' });
-  laptop.commit();
-  await laptop.deploy();
-  t.mock.timers.enable({ apis: ['Date'], now: Date.now() - 86_400_000 });
-  laptop.remove('media/b');
-  for (const version of ['2', '3']) {
-    laptop.write({ 'media/a': version });
+longTest(
+  '[SENT15] a rollback to a release of version 0.3 deletes what a later deploy added to its build',
+  async (t) => {
+    const { laptop, volume, state, rollback } = await openSentLab(t);
+    state.isLeaderOlder = true;
+    laptop.write({ 'dist/a': '1', 'media/.gitkeep': '' });
     await laptop.deploy();
-  }
-  assert.deepEqual(volume.files(), { 'media/a': '3', 'media/b': '1' });
-});
+    state.isLeaderOlder = false;
+    laptop.write({
+      '../.gitignore': 'dist\napp/media/*\n!.gitkeep\n',
+      'dist/crash': '1',
+      'media/a': '1',
+    });
+    laptop.commit();
+    await laptop.deploy();
+    assert.match((await rollback()).text, /delete dist\/crash/);
+    assert.deepEqual(volume.files(), { 'dist/a': '1', 'media/.gitkeep': '', 'media/a': '1' });
+  },
+);
+
+longTest(
+  '[SENT15] a deploy from a machine whose clock is behind deletes no ignored file',
+  async (t) => {
+    const { laptop, volume } = await openSentLab(t);
+    laptop.write({ '../.gitignore': 'media\n', 'media/a': '1', 'media/b': '1' });
+    laptop.commit();
+    await laptop.deploy();
+    t.mock.timers.enable({ apis: ['Date'], now: Date.now() - 86_400_000 });
+    laptop.remove('media/b');
+    for (const version of ['2', '3']) {
+      laptop.write({ 'media/a': version });
+      await laptop.deploy();
+    }
+    assert.deepEqual(volume.files(), { 'media/a': '3', 'media/b': '1' });
+  },
+);
 
 test('[CHG29] without Git, a deletion is dangerous once containers write to the directory', async (t) => {
   const { laptop, volume } = await openSentLab(t);
@@ -472,7 +499,9 @@ test("[CHG33] a new mount of a file that hides production's version is dangerous
 const clusterFile = (key: string): string =>
   `servers: { "ssh://a.test": { role: manager } }\nalerts: { team: { url: { file: ${key} } } }`;
 
-for (const from of ['the laptop', 'a clone', 'a laptop that has moved it', 'a copy without Git']) {
+const KEY_SENDERS = ['a clone', 'a copy without Git', 'the laptop', 'a laptop that has moved it'];
+
+for (const from of KEY_SENDERS.slice(0, RUNS_LONG ? undefined : 2)) {
   test(`[KEYF4] [KEYF5] a deploy from ${from} deletes a key that was sent as an ignored file`, async (t) => {
     const { laptop, clone, volume } = await openSentLab(t);
     laptop.write({ '../.gitignore': 'local/\n', 'local/key': 'hush', 'local/a': '1', page: '1' });
@@ -495,7 +524,7 @@ for (const from of ['the laptop', 'a clone', 'a laptop that has moved it', 'a co
   });
 }
 
-for (const hasGit of [true, false]) {
+for (const hasGit of RUNS_LONG ? [true, false] : [true]) {
   test(`[KEYF7] a rollback brings no key back, but a later deploy can, ${hasGit ? 'with' : 'without'} Git`, async (t) => {
     const { laptop, volume, rollback } = await openSentLab(t);
     laptop.write({ '../.gitignore': 'key\n', key: 'hush', page: '1' });

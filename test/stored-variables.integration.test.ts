@@ -21,7 +21,7 @@ import { generatedProject } from './compose/project.ts';
 import { NAMES } from './compose/variables.ts';
 import { longTest, RUNS_LONG } from './support/long.ts';
 
-const SEEDS = RUNS_LONG ? 500 : 50;
+const SEEDS = RUNS_LONG ? 500 : 20;
 const KEY = 'x-skein: { variables: cluster }';
 
 const socket = await openControlSocket();
@@ -157,7 +157,7 @@ const expanded = (entry: string): string => entry.replaceAll(LITERAL_BRACES, '{{
 
 test('[ENV10] any text survives an import, a deploy and an export', async () => {
   await using project = await openProject(socket.path);
-  for (let seed = 1; seed <= SEEDS / 50; seed += 1) {
+  for (let seed = 1; seed <= Math.ceil(SEEDS / 50); seed += 1) {
     const values = generatedValues(seed);
     const stack = ['--stack', `text${seed}`];
     await project.run('env:import', [...stack, '-'], new FakeTerminal({ input: textOf(values) }));

@@ -18,7 +18,7 @@ import { composeConfig, hasCompose, NO_COMPOSE } from './compose/docker-compose.
 import { RUNS_LONG } from './support/long.ts';
 import { TEST_SEED } from './support/seed.ts';
 
-const SEEDS = RUNS_LONG ? 500 : 12;
+const SEEDS = RUNS_LONG ? 500 : 6;
 const NAMES = ['A', 'B', 'C', 'db_1', '_E'];
 const PROJECT_NAME = 'COMPOSE_PROJECT_NAME';
 /** Every generated value has this word, and no message may. */

@@ -8,6 +8,7 @@ import { CADDY } from '../support/caddy-program.ts';
 import { PLACES, TestEdge } from '../support/edge.ts';
 import { TEST_SEED } from '../support/seed.ts';
 import { Undo } from '../support/undo.ts';
+import { RUNS_LONG } from '../support/long.ts';
 import { startCaddy } from './caddy.ts';
 import { type Case, PLAIN_CASE, randomCase } from './cases.ts';
 import { Client, type Ports } from './client.ts';
@@ -15,7 +16,7 @@ import { DIFFERENCES } from './differences.ts';
 import type { Outcome } from './outcome.ts';
 import { Tasks } from './tasks.ts';
 
-const CASES = Number(process.env['SKEIN_PROXY_CASES'] ?? 100);
+const CASES = Number(process.env['SKEIN_PROXY_CASES'] ?? (RUNS_LONG ? 100 : 25));
 const skip =
   !existsSync(CADDY.path) &&
   'Caddy is not installed; run `npm test -- install` as root, with micromamba';

@@ -32,11 +32,15 @@ const FLAGS = { prune: false, 'resolve-image': 'never', 'dry-run': false, isRemo
 
 const unknown = () => Promise.reject(new RpcError(Code.UNIMPLEMENTED, 'unknown method'));
 
+/** By default, each commit starts another process that looks for maintenance to do. */
+const SETTINGS = [
+  'user.name=test',
+  'user.email=test@example.com',
+  'maintenance.auto=false',
+].flatMap((each) => ['-c', each]);
+
 const git = (cwd: string, ...args: string[]) =>
-  execFileSync('git', ['-c', 'user.name=test', '-c', 'user.email=test@example.com', ...args], {
-    cwd,
-    stdio: 'pipe',
-  });
+  execFileSync('git', [...SETTINGS, ...args], { cwd, stdio: 'pipe' });
 
 const directoryAt = (top: string) => ({
   at: (path: string): string => join(top, path),
@@ -142,7 +146,7 @@ function checkout(lab: Lab, directory: string) {
     ...directoryAt(join(directory, 'app')),
     git: (...args: string[]) => git(directory, ...args),
     commit(): void {
-      if (!fs.existsSync(join(directory, '.git'))) git(directory, 'init');
+      if (!fs.existsSync(join(directory, '.git'))) git(directory, 'init', '--template=');
       git(directory, 'add', '-A');
       git(directory, 'commit', '--allow-empty', '--no-gpg-sign', '-m', 'change');
     },
@@ -180,8 +184,8 @@ export async function openSentLab(t: TestContext) {
     laptop: checkout(lab, join(root, 'laptop')),
     clone: (commit = 'HEAD') => {
       const directory = fs.mkdtempSync(join(root, 'clone-'));
-      git(root, 'clone', 'laptop', directory);
-      git(directory, 'checkout', commit);
+      git(root, 'clone', '--template=', 'laptop', directory);
+      if (commit !== 'HEAD') git(directory, 'checkout', commit);
       return checkout(lab, directory);
     },
     volume: { ...directoryAt(data), backUp, move: () => backUp()() },

@@ -13,6 +13,7 @@ import { PLACES, TestEdge } from '../../../test/support/edge.ts';
 import { VERSIONS } from '../../../test/support/https-client.ts';
 import { TIMEOUT_MS } from '../../../test/support/mesh.ts';
 import { until } from '../../../test/support/until.ts';
+import { RUNS_LONG } from '../../../test/support/long.ts';
 import { type TestCluster, testCluster } from '../../main/cluster/ca/testing/identities.ts';
 
 let cluster: TestCluster;
@@ -35,6 +36,8 @@ async function firstRequest(edge: TestEdge) {
 }
 
 for (const [place, version] of PLACES.flatMap((p) => VERSIONS.map((v) => [p, v] as const))) {
+  // CI has each place and each version once.
+  if (!RUNS_LONG && PLACES.indexOf(place) !== VERSIONS.indexOf(version)) continue;
   describe(`${version} to a task on ${place}`, () => {
     test('[EDG6] passes the request and the response on', options, async () => {
       await using edge = await TestEdge.start(cluster, {

@@ -23,6 +23,7 @@ import {
   twoNodes,
   WAIT_MS,
 } from '../../../test/support/volume-nodes.ts';
+import { longTest, RUNS_LONG } from '../../../test/support/long.ts';
 import { RandomWriter } from './testing/random-writer.ts';
 import { describeTree, fill, shell, whyNoCopies } from './testing/trees.ts';
 import { hostDate } from '../../shared/model/host-time.ts';
@@ -310,11 +311,8 @@ describe('volume jobs', { skip: whyNoCopies(), concurrency: true }, () => {
     };
     const stateFile = join(copy, '..', 'skein-copy.json');
     for (const change of [
-      'rm d/file',
-      'touch d/added',
-      ': >other',
+      ...(RUNS_LONG ? ['rm d/file', 'touch d/added', ': >other', 'chmod 600 other'] : []),
       'echo 222 1<>d/file; touch -r ../../data.skein-spare/_data/d/file d/file',
-      'chmod 600 other',
     ]) {
       await transfer(a, b, CAPTURE);
       assert.equal(describeTree(copy), describeTree(path));
@@ -370,45 +368,54 @@ describe('volume jobs', { skip: whyNoCopies(), concurrency: true }, () => {
     assert.deepEqual(readdirSync(copy), []);
   });
 
-  test('[VND9] [VMOV7] a standby whose disk is full refuses the next copy, and keeps those that it has', async (t) => {
-    const { a, b, path, copy } = await twoNodes(t, 8 << 20);
-    shell(path, 'head -c 2M /dev/urandom >rows');
-    const last = describeTree(path);
-    await transfer(a, b, CAPTURE);
-    const next = { directory: 'next' };
-    const soundCopies = async (directory: string): Promise<number> =>
-      (await b.run(jobOf({ case: 'check', value: { acceptsChanges: false } }, { directory })))
-        .filled.length;
-    // The next directory has an older complete copy, as it has from the third copy on.
-    await transfer(a, b, CAPTURE, next);
-    shell(path, 'head -c 2M /dev/urandom >rows; head -c 1M /dev/urandom >more');
-    const older = describeTree(b.engine.pathOf('data.skein-next'));
-    for (const freeKib of [512, 0]) {
-      shell(
-        b.engine.root,
-        `rm -f filler; ! cat /dev/zero >filler 2>&-; truncate -s -${freeKib}K filler`,
-      );
-      const { send, receive } = jobsOf(a, b, CAPTURE, next);
-      b.list(receive);
-      assert.match((await a.run(send)).error, /^node b: (?:not enough disk space|.*no space left)/);
-      assert.deepEqual([describeTree(copy), await soundCopies('x')], [last, 1]);
-      assert.equal(describeTree(b.engine.pathOf('data.skein-next')), older);
-    }
-    shell(b.engine.root, 'rm filler');
-    await transfer(a, b, CAPTURE, next);
-    assert.equal(describeTree(b.engine.pathOf('data.skein-next')), describeTree(path));
-  });
+  longTest(
+    '[VND9] [VMOV7] a standby whose disk is full refuses the next copy, and keeps those that it has',
+    async (t) => {
+      const { a, b, path, copy } = await twoNodes(t, 8 << 20);
+      shell(path, 'head -c 2M /dev/urandom >rows');
+      const last = describeTree(path);
+      await transfer(a, b, CAPTURE);
+      const next = { directory: 'next' };
+      const soundCopies = async (directory: string): Promise<number> =>
+        (await b.run(jobOf({ case: 'check', value: { acceptsChanges: false } }, { directory })))
+          .filled.length;
+      // The next directory has an older complete copy, as it has from the third copy on.
+      await transfer(a, b, CAPTURE, next);
+      shell(path, 'head -c 2M /dev/urandom >rows; head -c 1M /dev/urandom >more');
+      const older = describeTree(b.engine.pathOf('data.skein-next'));
+      for (const freeKib of [512, 0]) {
+        shell(
+          b.engine.root,
+          `rm -f filler; ! cat /dev/zero >filler 2>&-; truncate -s -${freeKib}K filler`,
+        );
+        const { send, receive } = jobsOf(a, b, CAPTURE, next);
+        b.list(receive);
+        assert.match(
+          (await a.run(send)).error,
+          /^node b: (?:not enough disk space|.*no space left)/,
+        );
+        assert.deepEqual([describeTree(copy), await soundCopies('x')], [last, 1]);
+        assert.equal(describeTree(b.engine.pathOf('data.skein-next')), older);
+      }
+      shell(b.engine.root, 'rm filler');
+      await transfer(a, b, CAPTURE, next);
+      assert.equal(describeTree(b.engine.pathOf('data.skein-next')), describeTree(path));
+    },
+  );
 
-  test('[VND10] a transfer whose receiver stops fails, and the next one completes the copy', async (t) => {
-    const { a, b, path, copy } = await twoNodes(t);
-    shell(path, 'head -c 48M /dev/urandom >big');
-    const { send, receive } = jobsOf(a, b, LIVE);
-    b.list(receive);
-    a.list(send);
-    await until('the copy has begun', WAIT_MS, () => existsSync(join(copy, 'big')));
-    await b.restart();
-    assert.match((await a.end(send.id)).error, /^node b: /);
-    await transfer(a, b, FINAL);
-    assert.equal(describeTree(copy), describeTree(path));
-  });
+  longTest(
+    '[VND10] a transfer whose receiver stops fails, and the next one completes the copy',
+    async (t) => {
+      const { a, b, path, copy } = await twoNodes(t);
+      shell(path, 'head -c 48M /dev/urandom >big');
+      const { send, receive } = jobsOf(a, b, LIVE);
+      b.list(receive);
+      a.list(send);
+      await until('the copy has begun', WAIT_MS, () => existsSync(join(copy, 'big')));
+      await b.restart();
+      assert.match((await a.end(send.id)).error, /^node b: /);
+      await transfer(a, b, FINAL);
+      assert.equal(describeTree(copy), describeTree(path));
+    },
+  );
 });

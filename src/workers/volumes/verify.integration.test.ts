@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { describe, test, type TestContext } from 'node:test';
-import { RUNS_LONG } from '../../../test/support/long.ts';
+import { longTest, RUNS_LONG } from '../../../test/support/long.ts';
 import { OLD_RSYNCS } from '../../../test/support/rsync-versions.ts';
 import { TEST_SEED } from '../../../test/support/seed.ts';
 import { Random } from '../../shared/kit/random.ts';
@@ -108,7 +108,7 @@ describe('verified copies', { skip: whyNoCopies() }, () => {
           if (call === 'pause db') writer.everyChange();
           if (call === 'pause db') expected = describeTree(path);
         };
-        for (const round of [1, 2]) {
+        for (const round of RUNS_LONG ? [1, 2] : [1]) {
           await transfer(a, b, CAPTURE);
           assert.equal(exact(describeTree(copy)), exact(expected), `copy ${round}`);
         }
@@ -155,20 +155,24 @@ describe('verified copies', { skip: whyNoCopies() }, () => {
     assert.equal(describeTree(copy), describeTree(path));
   });
 
-  test('[VND43] a live pass that reads a hard link through a renamed directory leaves it to the next pass', async (t) => {
-    const { a, b, path, copy } = await twoNodes(t);
-    shell(path, 'mkdir a b c; echo linked >a/file; ln a/file b/file; echo others >c/file');
-    shell(path, 'cp -p a/file old; touch -r old c/file');
-    await settle();
-    // As if "a" and "c" had been swapped after rsync listed the files and before it opened "a/file".
-    const swap = `cd ${path}; mv a t; mv c a; mv t c; cat a/file >${copy}/b/file; touch -r old ${copy}/b/file`;
-    useRsync(t, damaging(`[ -e ${copy}/b/file ] && mkdir ${path}/../once && { ${swap}; }`));
-    await transfer(a, b, LIVE);
-    await transfer(a, b, FINAL);
-    assert.equal(describeTree(copy), describeTree(path));
-  });
+  longTest(
+    '[VND43] a live pass that reads a hard link through a renamed directory leaves it to the next pass',
+    async (t) => {
+      const { a, b, path, copy } = await twoNodes(t);
+      shell(path, 'mkdir a b c; echo linked >a/file; ln a/file b/file; echo others >c/file');
+      shell(path, 'cp -p a/file old; touch -r old c/file');
+      await settle();
+      // As if "a" and "c" had been swapped after rsync listed the files and before it opened "a/file".
+      const swap = `cd ${path}; mv a t; mv c a; mv t c; cat a/file >${copy}/b/file; touch -r old ${copy}/b/file`;
+      useRsync(t, damaging(`[ -e ${copy}/b/file ] && mkdir ${path}/../once && { ${swap}; }`));
+      await transfer(a, b, LIVE);
+      await transfer(a, b, FINAL);
+      assert.equal(describeTree(copy), describeTree(path));
+    },
+  );
 
   for (const type of ['ext4', 'xfs'] as const) {
+    if (!RUNS_LONG && type !== 'ext4') continue;
     test(
       `[VND11] a capture on ${type} fails if rsync changes one byte in the pause`,
       { skip: whyNoDisk(type) },
@@ -209,7 +213,7 @@ describe('verified copies', { skip: whyNoCopies() }, () => {
     assert.equal(describeTree(b.engine.pathOf('data.skein-x')), describeTree(path));
   });
 
-  test('[VND11] the last pass hashes only what the passes before it have left', async (t) => {
+  longTest('[VND11] the last pass hashes only what the passes before it have left', async (t) => {
     const { a, b, path } = await twoNodes(t);
     shell(path, 'mkdir db; echo 1 >db/hot; seq -f db/%0100g 1500 | xargs touch');
     await settle();

@@ -14,12 +14,14 @@ import type { ThreadPoolOptions, ThreadIdentity } from './thread-options.ts';
 import { RESTART } from './thread-supervisor.ts';
 import { workerEntry } from './entry.ts';
 import type { EchoData, FromEcho, ToEcho } from './testing/echo-entry.ts';
+import { RUNS_LONG } from '../../../../test/support/long.ts';
 
 type Options = ThreadPoolOptions<ToEcho, FromEcho>;
 type Warning = { readonly text: string; readonly fields: Readonly<Record<string, unknown>> };
 
 const ECHO = new URL('./testing/echo-entry.ts', import.meta.url);
-const MODES = ['blocking', 'async'] as const;
+/** In CI, the tests after the loop cover a blocking thread. */
+const MODES: readonly EchoData['mode'][] = RUNS_LONG ? ['blocking', 'async'] : ['async'];
 
 function echo(
   mode: EchoData['mode'],

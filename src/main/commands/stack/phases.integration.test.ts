@@ -19,6 +19,7 @@ import { desiredStack } from '../../cli/stack-files.ts';
 import { FakeTerminal } from '../../cli/testing/control-socket.ts';
 import { openProject } from '../testing/stack-project.ts';
 import { ConsoleApi } from '../../../../test/support/console-api.ts';
+import { longTest, RUNS_LONG } from '../../../../test/support/long.ts';
 
 const directory = await mkdtempDisposable(join(tmpdir(), 'skein-phases-'));
 const nodes = new Nodes(directory.path);
@@ -90,6 +91,7 @@ describe('phases', { concurrency: true }, () => {
     ['usual', ''],
     ['moded', 'deploy: { mode: replicated-job }'],
   ] as const) {
+    if (!RUNS_LONG && stack !== 'usual') continue;
     test(`[RLS5] [RLS22] [RLS12] [CHG13] a failed migration (${stack}) is one problem, which a rollback ends without touching other services`, async () => {
       await using project = await openProject(socket);
       const [job, web] = [`${stack}_migrate`, `${stack}_web`];
@@ -165,42 +167,45 @@ describe('phases', { concurrency: true }, () => {
     );
   });
 
-  test('[RLS10] an attempt outlasts its deploy, and the next deploy and a rollback wait for it', async () => {
-    await using project = await openProject(socket);
-    const job = { more: 'deploy: { mode: replicated-job, restart_policy: { condition: any } }' };
-    for (const version of [1, 2]) await project.deploy(app(version, job), 'hung');
-    const file = app(3, { ...job, runMs: 600_000 });
-    const first = assert.rejects(project.deploy(file, 'hung'), /has taken over its lock/);
-    const attempt = await until('the migration runs', TIMEOUT_MS, async () =>
-      (await tasksOf('hung_migrate')).find(
-        ({ spec, status }) =>
-          status.state === TaskState.RUNNING &&
-          spec.runtime?.case === 'container' &&
-          spec.runtime.value.image === 'app:3',
-      ),
-    );
-    const terminal = new FakeTerminal();
-    const words = ['-c', await project.write('compose.yaml', file), '--resolve-image=never'];
-    const impatient = [...words, '--break-lock', '--timeout=200ms', '--atomic', 'hung'];
-    await assert.rejects(project.run('stack:deploy', impatient, terminal), {
-      message: /the rollback to release 2 did not finish/,
-    });
-    assert.match(terminal.stderr, /job hung_migrate is still running/);
-    assert.ok(isAbandoned(await specOf('hung_migrate')));
+  longTest(
+    '[RLS10] an attempt outlasts its deploy, and the next deploy and a rollback wait for it',
+    async () => {
+      await using project = await openProject(socket);
+      const job = { more: 'deploy: { mode: replicated-job, restart_policy: { condition: any } }' };
+      for (const version of [1, 2]) await project.deploy(app(version, job), 'hung');
+      const file = app(3, { ...job, runMs: 600_000 });
+      const first = assert.rejects(project.deploy(file, 'hung'), /has taken over its lock/);
+      const attempt = await until('the migration runs', TIMEOUT_MS, async () =>
+        (await tasksOf('hung_migrate')).find(
+          ({ spec, status }) =>
+            status.state === TaskState.RUNNING &&
+            spec.runtime?.case === 'container' &&
+            spec.runtime.value.image === 'app:3',
+        ),
+      );
+      const terminal = new FakeTerminal();
+      const words = ['-c', await project.write('compose.yaml', file), '--resolve-image=never'];
+      const impatient = [...words, '--break-lock', '--timeout=200ms', '--atomic', 'hung'];
+      await assert.rejects(project.run('stack:deploy', impatient, terminal), {
+        message: /the rollback to release 2 did not finish/,
+      });
+      assert.match(terminal.stderr, /job hung_migrate is still running/);
+      assert.ok(isAbandoned(await specOf('hung_migrate')));
 
-    const waiting = new FakeTerminal();
-    const rollback = project.run('stack:rollback', ['hung'], waiting);
-    await until('it waits', TIMEOUT_MS, () => waiting.stderr.includes('Waiting for job'));
-    await project.run('service:stop', ['hung_migrate']);
-    await Promise.all([first, rollback]);
-    assert.equal(await imageOf('hung_web'), 'app:2');
-    assert.deepEqual(
-      (await tasksOf('hung_migrate')).map(({ id, status }) => [id, status.state]),
-      [[attempt.id, TaskState.SHUTDOWN]],
-    );
-  });
+      const waiting = new FakeTerminal();
+      const rollback = project.run('stack:rollback', ['hung'], waiting);
+      await until('it waits', TIMEOUT_MS, () => waiting.stderr.includes('Waiting for job'));
+      await project.run('service:stop', ['hung_migrate']);
+      await Promise.all([first, rollback]);
+      assert.equal(await imageOf('hung_web'), 'app:2');
+      assert.deepEqual(
+        (await tasksOf('hung_migrate')).map(({ id, status }) => [id, status.state]),
+        [[attempt.id, TaskState.SHUTDOWN]],
+      );
+    },
+  );
 
-  test('[RLS9] the console deploys in phases too', async () => {
+  longTest('[RLS9] the console deploys in phases too', async () => {
     const { bearer } = await createToken(cluster, { name: 'page', role: 'admin' });
     const page = new ConsoleApi(`http://127.0.0.1:${manager.console?.port}`, bearer);
     const deploy = async (text: string) => {
@@ -313,6 +318,7 @@ describe('the sent files of a completed job', { concurrency: true }, () => {
     ['stays', 'stack:rollback', 'stays'],
     ['kept', 'service:restart', 'kept_web'],
   ] as const) {
+    if (!RUNS_LONG && stack !== 'stays') continue;
     test(`[RLS96] files that stay are in the error, and a problem until ${command}`, async () => {
       await using project = await withChangedSource(stack, twoJobs(0, '', 'pause'));
       await assert.rejects(
@@ -326,25 +332,28 @@ describe('the sent files of a completed job', { concurrency: true }, () => {
     });
   }
 
-  test('[RLS96] files that stay are a problem after an interrupted deploy, but not while the deploy runs', async () => {
-    await using project = await withChangedSource('quit', twoJobs(0));
-    const slow = twoJobs(1).replace('"0", skein', '"600000", skein');
-    const ended = assert.rejects(project.deploy(slow, 'quit'));
-    await until('the second job runs', TIMEOUT_MS, async () =>
-      (await tasksOf('quit_assets')).some(({ status }) => status.state === TaskState.RUNNING),
-    );
-    assert.deepEqual(await releaseProblems('quit'), []);
-    await cluster.releases.LockStack({
-      stack: 'quit',
-      lockId: 'other',
-      action: 'deploy',
-      force: true,
-    });
-    await ended;
-    await until(
-      'it is a problem',
-      TIMEOUT_MS,
-      async () => (await releaseProblems('quit')).length > 0,
-    );
-  });
+  longTest(
+    '[RLS96] files that stay are a problem after an interrupted deploy, but not while the deploy runs',
+    async () => {
+      await using project = await withChangedSource('quit', twoJobs(0));
+      const slow = twoJobs(1).replace('"0", skein', '"600000", skein');
+      const ended = assert.rejects(project.deploy(slow, 'quit'));
+      await until('the second job runs', TIMEOUT_MS, async () =>
+        (await tasksOf('quit_assets')).some(({ status }) => status.state === TaskState.RUNNING),
+      );
+      assert.deepEqual(await releaseProblems('quit'), []);
+      await cluster.releases.LockStack({
+        stack: 'quit',
+        lockId: 'other',
+        action: 'deploy',
+        force: true,
+      });
+      await ended;
+      await until(
+        'it is a problem',
+        TIMEOUT_MS,
+        async () => (await releaseProblems('quit')).length > 0,
+      );
+    },
+  );
 });

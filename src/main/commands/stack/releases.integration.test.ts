@@ -8,9 +8,10 @@ import { after, describe, test } from 'node:test';
 import { inspect } from 'node:util';
 import { promisify } from 'node:util';
 import { HttpApi, startWithConsole } from '../../../../test/support/http-api.ts';
-import { longTest } from '../../../../test/support/long.ts';
+import { longTest, RUNS_LONG } from '../../../../test/support/long.ts';
 import { Nodes, TIMEOUT_MS } from '../../../../test/support/nodes.ts';
 import { until } from '../../../../test/support/until.ts';
+import { SKEIN } from '../../../../test/support/skein-command.ts';
 import { holds } from '../../../shared/client/deploy/versions.ts';
 import { findService } from '../../../shared/client/lookup.ts';
 import { containerOf } from '../../../shared/spec/edit.ts';
@@ -49,7 +50,7 @@ const outcomes = async (stack: string) =>
 const skeinIn =
   ({ path }: { readonly path: string }) =>
   (...words: string[]) =>
-    promisify(execFile)(join(import.meta.dirname, '../../../../bin/skein'), words, {
+    promisify(execFile)(SKEIN, words, {
       cwd: path,
       env: { ...process.env, SKEIN_SOCKET: socket, XDG_CACHE_HOME: path },
     });
@@ -247,6 +248,7 @@ describe('releases', { concurrency: 10 }, () => {
     ['env', `name: env\n${plain(3)}`, ['--env-file=absent.env'], /absent\.env/],
     ['plan', plain(3), ['--images-from=absent', 'plan'], /absent/],
   ] as const) {
+    if (!RUNS_LONG && stack !== 'syntax' && stack !== 'plan') continue;
     test(`[RLS94] a rollback on another computer knows of a refused deploy: ${stack}`, async () => {
       await using runner = await openProject(socket);
       await using other = await openProject(socket);

@@ -14,6 +14,7 @@ import { managedCertificates } from './stored.ts';
 import { readEdgeSupply } from './supply.ts';
 import { AcmeProxy, jsonAnswer } from '../../../../test/support/acme-proxy.ts';
 import { Bench, DAY } from '../../../../test/support/certificates.ts';
+import { RUNS_LONG } from '../../../../test/support/long.ts';
 
 const EXTERNAL = { keyId: 'team', hmacKey: randomBytes(32) };
 
@@ -56,7 +57,7 @@ describe('with Pebble', { skip: pebbleMissing(), concurrency: true }, () => {
   before(startAuthority);
   after(() => undo[Symbol.dispose]());
 
-  for (const step of ['authZ', 'chalZ', 'finalize-order', 'certZ']) {
+  for (const step of ['finalize-order', ...(RUNS_LONG ? ['authZ', 'chalZ', 'certZ'] : [])]) {
     test(`[CRT4] the next leader continues an order that was interrupted at ${step}`, async () => {
       const host = `${step.toLowerCase()}.example.com`;
       using own = await site(host);

@@ -47,59 +47,66 @@ test('[TRF10] [TRF11] the old process serves until a successor has everything, a
   assert.equal(await request(published), '200 ok');
 });
 
-test('[TRF10] the next daemon finishes a handover that was interrupted before the old process retired', async (t) => {
-  const site = await openSite(t);
-  const first = await site.start(['port', 'task']);
-  await site.serves();
-  const slow = await site.hold(site.published);
-  await first.stop('restart');
-
-  const retire = t.mock.method(Link.prototype, 'retire', () => undefined);
-  const dying = await site.start(['port', 'task'], { settings: 2 });
-  await eventually('the successor serves', () => retire.mock.callCount() > 0);
-  await dying.stop(undefined);
-  retire.mock.restore();
-  for (let tries = 0; tries < 10; tries += 1) assert.equal(await request(site.published), '200 ok');
-  const both = site.pids();
-  assert.equal(both.length, 2);
-
-  await (await site.start([], { settings: 2 })).handedOver();
-  slow.release();
-  assert.equal(await slow.answer, '200 late');
-  await eventually('the old process has ended', () => site.pids().length === 1);
-  assert.deepEqual(site.pids(), both.slice(1));
-  assert.equal(await request(site.published), '200 ok');
-});
-
-test('[TRF12] a restart gets the mesh port once it is free, and keeps it at an overlapping address', async (t) => {
-  const site = await openSite(t);
-  const port = await freePort();
-  const meshPortAt = async (host: string): Promise<number> => {
-    let [reported, described] = [0, 0];
-    const daemon = await site.connect({
-      data: { ...site.data, listen: { host, port } },
-      onChange: () => (described = reported),
-    });
-    daemon.listen(({ message }) => {
-      if (message.t !== 'listening') return;
-      reported = message.port;
-      described ||= reported;
-    });
-    for (const change of [...site.changes.port, ...site.changes.task]) daemon.send(change);
-    await daemon.start();
-    await daemon.handedOver();
-    await eventually('it listens', () => reported > 0);
+longTest(
+  '[TRF10] the next daemon finishes a handover that was interrupted before the old process retired',
+  async (t) => {
+    const site = await openSite(t);
+    const first = await site.start(['port', 'task']);
     await site.serves();
-    await daemon.stop('restart');
-    return described;
-  };
-  const other = createServer().listen(port, '127.0.0.1').unref();
-  await once(other, 'listening');
-  assert.notEqual(await meshPortAt('127.0.0.1'), port);
-  other.close();
-  assert.equal(await meshPortAt('127.0.0.1'), port);
-  assert.equal(await meshPortAt('127.1'), port);
-});
+    const slow = await site.hold(site.published);
+    await first.stop('restart');
+
+    const retire = t.mock.method(Link.prototype, 'retire', () => undefined);
+    const dying = await site.start(['port', 'task'], { settings: 2 });
+    await eventually('the successor serves', () => retire.mock.callCount() > 0);
+    await dying.stop(undefined);
+    retire.mock.restore();
+    for (let tries = 0; tries < 10; tries += 1)
+      assert.equal(await request(site.published), '200 ok');
+    const both = site.pids();
+    assert.equal(both.length, 2);
+
+    await (await site.start([], { settings: 2 })).handedOver();
+    slow.release();
+    assert.equal(await slow.answer, '200 late');
+    await eventually('the old process has ended', () => site.pids().length === 1);
+    assert.deepEqual(site.pids(), both.slice(1));
+    assert.equal(await request(site.published), '200 ok');
+  },
+);
+
+longTest(
+  '[TRF12] a restart gets the mesh port once it is free, and keeps it at an overlapping address',
+  async (t) => {
+    const site = await openSite(t);
+    const port = await freePort();
+    const meshPortAt = async (host: string): Promise<number> => {
+      let [reported, described] = [0, 0];
+      const daemon = await site.connect({
+        data: { ...site.data, listen: { host, port } },
+        onChange: () => (described = reported),
+      });
+      daemon.listen(({ message }) => {
+        if (message.t !== 'listening') return;
+        reported = message.port;
+        described ||= reported;
+      });
+      for (const change of [...site.changes.port, ...site.changes.task]) daemon.send(change);
+      await daemon.start();
+      await daemon.handedOver();
+      await eventually('it listens', () => reported > 0);
+      await site.serves();
+      await daemon.stop('restart');
+      return described;
+    };
+    const other = createServer().listen(port, '127.0.0.1').unref();
+    await once(other, 'listening');
+    assert.notEqual(await meshPortAt('127.0.0.1'), port);
+    other.close();
+    assert.equal(await meshPortAt('127.0.0.1'), port);
+    assert.equal(await meshPortAt('127.1'), port);
+  },
+);
 
 longTest('[TRF11] only two old processes keep their connections', async (t) => {
   const site = await openSite(t);

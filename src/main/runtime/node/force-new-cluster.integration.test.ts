@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import { describe, before, after, test } from 'node:test';
 import { freePort } from '../../../../test/support/cluster.ts';
 import { STEADY_LEADER } from '../../../../test/support/nodes.ts';
+import { RUNS_LONG } from '../../../../test/support/long.ts';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { NodeSpecAvailability } from '../../../shared/wire/gen/specs.ts';
 import { KeyFiles } from '../../cluster/ca/key-files.ts';
@@ -265,7 +266,7 @@ describe('force-new-cluster', () => {
 
   test('[NODE13] a kill at any moment leaves either the old raft group or the new group of one', async () => {
     const outcomes = new Set<number>();
-    for (const afterMs of [0, 2, 6, 15, 1000]) {
+    for (const afterMs of RUNS_LONG ? [0, 2, 6, 15, 1000] : [6]) {
       const place = await copyOf(survivor);
       const code = new URL('testing/force-and-die.ts', import.meta.url).pathname;
       const child = spawn(process.execPath, [code, place.directory], {

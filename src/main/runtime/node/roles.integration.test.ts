@@ -108,20 +108,23 @@ describe('roles of running nodes', () => {
     await cluster.keepsNothing('three');
   });
 
-  test('[NODE11] a demoted manager that stopped without its log and before its new certificate starts', async () => {
-    await managersAre('one', 'two', 'three');
-    await cluster.stop('three');
-    await cluster.want('three', WORKER);
-    await until('three is no member', TIMEOUT_MS, async () => {
-      return (await cluster.object('three')).role === WORKER;
-    });
-    await new KeyFiles(join(cluster.stateDir('three'), 'certificates')).updateHeaders(
-      wipingHeaders,
-    );
-    await cluster.start('three');
-    await cluster.becomes('three', WORKER);
-    await cluster.keepsNothing('three');
-  });
+  longTest(
+    '[NODE11] a demoted manager that stopped without its log and before its new certificate starts',
+    async () => {
+      await managersAre('one', 'two', 'three');
+      await cluster.stop('three');
+      await cluster.want('three', WORKER);
+      await until('three is no member', TIMEOUT_MS, async () => {
+        return (await cluster.object('three')).role === WORKER;
+      });
+      await new KeyFiles(join(cluster.stateDir('three'), 'certificates')).updateHeaders(
+        wipingHeaders,
+      );
+      await cluster.start('three');
+      await cluster.becomes('three', WORKER);
+      await cluster.keepsNothing('three');
+    },
+  );
 
   /** Stops the node's process, so to say, and starts it where nobody knows it. */
   async function move(name: string): Promise<void> {
@@ -152,16 +155,19 @@ describe('roles of running nodes', () => {
     for (const node of [follower, leader]) await move(node?.description?.hostname ?? '');
   });
 
-  test('[NODE9] a worker that is promoted has the key of its log with its certificate', async () => {
-    await managersAre('one', 'two');
-    await managersAre('one', 'two', 'three');
-    // Its files are read once it has stopped: it may be renewing them.
-    await cluster.stop('three');
-    const headers = (await new KeyFiles(join(cluster.stateDir('three'), 'certificates')).load())
-      ?.headers;
-    assert.equal(hasDataKey(headers ?? {}), true);
-    assert.equal(isJoining(headers ?? {}), false, 'it was let in');
-    await cluster.start('three');
-    await cluster.becomes('three', MANAGER);
-  });
+  longTest(
+    '[NODE9] a worker that is promoted has the key of its log with its certificate',
+    async () => {
+      await managersAre('one', 'two');
+      await managersAre('one', 'two', 'three');
+      // Its files are read once it has stopped: it may be renewing them.
+      await cluster.stop('three');
+      const headers = (await new KeyFiles(join(cluster.stateDir('three'), 'certificates')).load())
+        ?.headers;
+      assert.equal(hasDataKey(headers ?? {}), true);
+      assert.equal(isJoining(headers ?? {}), false, 'it was let in');
+      await cluster.start('three');
+      await cluster.becomes('three', MANAGER);
+    },
+  );
 });

@@ -10,6 +10,7 @@ import { Config } from '@oclif/core';
 import { Nodes, STEADY_LEADER, TIMEOUT_MS } from '../../../../test/support/nodes.ts';
 import { configOf } from '../../../../test/support/stored-images.ts';
 import { until } from '../../../../test/support/until.ts';
+import { RUNS_LONG } from '../../../../test/support/long.ts';
 import { inPreview } from '../../../shared/client/previews.ts';
 import { RpcError } from '../../../shared/rpc/errors.ts';
 import type { CallOptions, Method, ServiceName } from '../../../shared/rpc/service.ts';
@@ -440,9 +441,8 @@ test('previews', async (t) => {
       const before = outside();
       const headers = {
         'shop-pr-2': [own, undefined],
-        'blog-pr-1': [own, 'blog-pr-1'],
-        shop: [own, 'shop', undefined],
-        'shop-pr-old': [own, 'shop-pr-old'],
+        shop: [own, 'shop', ...(RUNS_LONG ? [undefined] : [])],
+        ...(RUNS_LONG && { 'blog-pr-1': [own, 'blog-pr-1'], 'shop-pr-old': [own, 'shop-pr-old'] }),
       };
       for (const [stack, named] of Object.entries(headers)) {
         const { request, ids } = await requestAbout(stack);

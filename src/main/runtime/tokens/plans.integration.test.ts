@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { Config } from '@oclif/core';
 import { Nodes, STEADY_LEADER } from '../../../../test/support/nodes.ts';
+import { RUNS_LONG } from '../../../../test/support/long.ts';
 import { whyOf } from '../../../shared/kit/why.ts';
 import { TOKEN_ROLES } from '../../../shared/model/tokens.ts';
 import { connect, createToken } from '../../api.ts';
@@ -99,6 +100,9 @@ const KINDS: Readonly<Record<string, Kind>> = {
   },
 };
 
+/** Each of these is checked in the same way as a kind that CI has. */
+const LONG_KINDS = /configs|^a (?:variable|port|subnet)$|volume's (?:mode|copies)/;
+
 test('[TOK34] [MNG106] plans and deploys agree', async (t) => {
   await using directory = await mkdtempDisposable(join(tmpdir(), 'skein-plans-'));
   const nodes = new Nodes(directory.path, STEADY_LEADER);
@@ -123,6 +127,7 @@ test('[TOK34] [MNG106] plans and deploys agree', async (t) => {
   const unlimited = [await socketOf('viewer', ''), await socketOf('operator', '')];
 
   for (const [at, [title, { before, after, needsAdmin }]] of Object.entries(KINDS).entries()) {
+    if (!RUNS_LONG && LONG_KINDS.test(title)) continue;
     const stack = `s${at}`;
     async function run(socket: string, id: 'stack:diff' | 'stack:deploy', ...flags: string[]) {
       const Command = await COMMANDS[id]();
@@ -146,9 +151,11 @@ test('[TOK34] [MNG106] plans and deploys agree', async (t) => {
 
     await t.test(title, async () => {
       const deployer = await socketOf('deployer', stack);
-      const readers = [...unlimited];
+      const all = [...unlimited];
       for (const role of TOKEN_ROLES)
-        if (role !== 'deployer') readers.push(await socketOf(role, stack));
+        if (role !== 'deployer') all.push(await socketOf(role, stack));
+      // In CI, the readers take turns.
+      const readers = RUNS_LONG ? all : all.slice(at % all.length).slice(0, 1);
       for (const text of [before].flat()) {
         write(text);
         assert.equal((await deploy(root)).error, '');

@@ -17,6 +17,7 @@ import {
   putBlob,
 } from '../../../../test/support/stored-images.ts';
 import { until } from '../../../../test/support/until.ts';
+import { RUNS_LONG } from '../../../../test/support/long.ts';
 import { IMAGE_STORE } from '../../../shared/model/images/stored-images.ts';
 import { Code } from '../../../shared/rpc/errors.ts';
 import { NodeRole, TaskState } from '../../../shared/wire/gen/types.ts';
@@ -249,15 +250,19 @@ test('three managers', async (t) => {
     },
   );
 
-  await t.test('[IMG4] a new manager gets the images, and a demoted one deletes them', async () => {
-    await add('four', 'manager');
-    await cluster.want('two', NodeRole.WORKER);
-    await until('it has none', TIMEOUT_MS, () => files('two').length === 0);
-    await until('three managers have it', TIMEOUT_MS, async () => {
-      const [image] = (await one.service('Images').ListImages({})).images;
-      return image?.copies === 3 && image.managers === 3;
-    });
-  });
+  if (RUNS_LONG)
+    await t.test(
+      '[IMG4] a new manager gets the images, and a demoted one deletes them',
+      async () => {
+        await add('four', 'manager');
+        await cluster.want('two', NodeRole.WORKER);
+        await until('it has none', TIMEOUT_MS, () => files('two').length === 0);
+        await until('three managers have it', TIMEOUT_MS, async () => {
+          const [image] = (await one.service('Images').ListImages({})).images;
+          return image?.copies === 3 && image.managers === 3;
+        });
+      },
+    );
 });
 
 test('[IMG4] a manager with the only copy of an image stays until another has one', async (t) => {

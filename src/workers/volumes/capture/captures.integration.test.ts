@@ -112,6 +112,7 @@ describe('captures', { skip: whyNoCopies(), concurrency: true }, () => {
   });
 
   for (const type of FILE_SYSTEMS) {
+    if (!RUNS_LONG && type === 'xfs') continue;
     test(
       `[VND7] on ${type}, the pause updates only what has changed`,
       { skip: whyNoDisk(type) },

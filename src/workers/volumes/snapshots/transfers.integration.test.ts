@@ -185,7 +185,7 @@ describe('transfers between pools', { skip: whyNoCopies() || whyNoDisk('btrfs') 
     shell(b.engine.pathOf('data'), 'echo writable >page');
   });
 
-  test('[VND37] no file inherits the default ACL of the root', async (t) => {
+  longTest('[VND37] no file inherits the default ACL of the root', async (t) => {
     const { path, copy } = await twoPools(t);
     shell(path, 'mkdir one; echo private >one/page; setfacl -d -m u:999:rx .');
     await copy('x');
@@ -271,16 +271,19 @@ describe('transfers between pools', { skip: whyNoCopies() || whyNoDisk('btrfs') 
     },
   );
 
-  test("[VND1] a new file in a subdirectory does not change the time of the copy's top directory", async (t) => {
-    const { path, copy, copyOf, check } = await twoPools(t);
-    shell(path, 'mkdir uploads');
-    await copy('x');
-    shell(path, 'echo new >uploads/file');
-    await copy('x');
-    const state = fs.readFileSync(join(dirname(copyOf('x')), 'skein-copy.json'), 'utf8');
-    assert.ok(await isUntouched(copyOf('x'), JSON.parse(state).seal));
-    assert.equal(await check('x'), 'sound');
-  });
+  longTest(
+    "[VND1] a new file in a subdirectory does not change the time of the copy's top directory",
+    async (t) => {
+      const { path, copy, copyOf, check } = await twoPools(t);
+      shell(path, 'mkdir uploads');
+      await copy('x');
+      shell(path, 'echo new >uploads/file');
+      await copy('x');
+      const state = fs.readFileSync(join(dirname(copyOf('x')), 'skein-copy.json'), 'utf8');
+      assert.ok(await isUntouched(copyOf('x'), JSON.parse(state).seal));
+      assert.equal(await check('x'), 'sound');
+    },
+  );
 
   longTest(
     '[VND32] everything is sent if either end lacks the base, or the data was replaced',

@@ -9,6 +9,7 @@ import { test } from 'node:test';
 import { dockerClient } from '../../../../../test/support/docker-api.ts';
 import { Nodes, STEADY_LEADER, TIMEOUT_MS } from '../../../../../test/support/nodes.ts';
 import { until } from '../../../../../test/support/until.ts';
+import { longTest } from '../../../../../test/support/long.ts';
 import { NodeRole } from '../../../../shared/wire/gen/types.ts';
 import { ROUTES } from '../../../../workers/http/docker/routes.ts';
 import { unlockKeyText } from '../../../../shared/model/unlock-key.ts';
@@ -153,7 +154,7 @@ test('one manager', async (t) => {
   });
 });
 
-test('a worker that is promoted and demoted', async (t) => {
+longTest('a worker that is promoted and demoted', async (t) => {
   await using cluster = await openCluster();
   const { nodes } = cluster;
   const first = await cluster.start('a');

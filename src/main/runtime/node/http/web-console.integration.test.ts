@@ -1,4 +1,4 @@
-/** The console's server on three managers, without a browser. */
+/** The console's server on several managers, without a browser. */
 import assert from 'node:assert/strict';
 import { mkdtempDisposable } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -9,6 +9,7 @@ import { ConsoleApi } from '../../../../../test/support/console-api.ts';
 import { startWithConsole } from '../../../../../test/support/http-api.ts';
 import { Nodes, TIMEOUT_MS } from '../../../../../test/support/nodes.ts';
 import { until } from '../../../../../test/support/until.ts';
+import { RUNS_LONG } from '../../../../../test/support/long.ts';
 import type { DeployFrame, DeployInput } from '../../../../shared/console/protocol.ts';
 import { NodeRole } from '../../../../shared/wire/gen/types.ts';
 import { connect, createConsoleLogin, createToken, listTokens, removeToken } from '../../../api.ts';
@@ -54,8 +55,11 @@ test('the web console', async (t) => {
     executor: { kind: 'process', stateDir: join(nodes.stateDir('b'), 'tasks') },
   });
   await nodes.becomes('b', NodeRole.MANAGER);
-  await startWithConsole(nodes, 'c', { join: joins });
-  await nodes.becomes('c', NodeRole.MANAGER);
+  // Only the loss of the leader needs a third manager.
+  if (RUNS_LONG) {
+    await startWithConsole(nodes, 'c', { join: joins });
+    await nodes.becomes('c', NodeRole.MANAGER);
+  }
   const origin = `http://127.0.0.1:${follower.console?.port}`;
   using cluster = connect(nodes.socket('b'));
   const logIn = async (): Promise<ConsoleApi> =>
@@ -207,7 +211,9 @@ volumes:
     using filtered = await viewer.live({ view: 'services', filter: 'IDLE s25' });
     assert.equal((await filtered.until(({ view }) => view)).services.length, 10);
     using hosts = await viewer.live({ view: 'nodes', filter: 'manager' });
-    await hosts.until(({ view }) => view?.nodes.map(({ tasks }) => tasks).join() === '0,2,0');
+    await hosts.until(
+      ({ view }) => view?.nodes.map(({ tasks }) => tasks).join() === (RUNS_LONG ? '0,2,0' : '0,2'),
+    );
     await assert.rejects(viewer.live({ view: 'services', filter: 'x'.repeat(257) }), /400 .*256/);
   });
 
@@ -299,19 +305,20 @@ volumes:
     assert.equal(first.view?.services[0]?.desired, 2);
   });
 
-  await t.test(
-    '[CNS7] a session and its stream outlive the leader, and show lost quorum',
-    async () => {
-      using live = await admin.live({ view: 'services', filter: 'shop' });
-      await live.until(({ view, cluster: status }) => view && status?.quorum?.answering === 3);
-      await nodes.stop('a');
-      await live.until(({ cluster: status }) => /^[bc]$/.test(status?.quorum?.leader ?? ''));
-      await admin.call('action', { verb: 'start', service: 'shop_web' });
-      await live.until(({ view }) => view?.services[0]?.desired === 2);
-      await nodes.stop('c');
-      await live.until(({ cluster: status }) => status?.quorum?.problem?.startsWith('No quorum'));
-      await live.until(({ isStale }) => isStale);
-      assert.notEqual(live.view?.services[0]?.health, 'healthy');
-    },
-  );
+  if (RUNS_LONG)
+    await t.test(
+      '[CNS7] a session and its stream outlive the leader, and show lost quorum',
+      async () => {
+        using live = await admin.live({ view: 'services', filter: 'shop' });
+        await live.until(({ view, cluster: status }) => view && status?.quorum?.answering === 3);
+        await nodes.stop('a');
+        await live.until(({ cluster: status }) => /^[bc]$/.test(status?.quorum?.leader ?? ''));
+        await admin.call('action', { verb: 'start', service: 'shop_web' });
+        await live.until(({ view }) => view?.services[0]?.desired === 2);
+        await nodes.stop('c');
+        await live.until(({ cluster: status }) => status?.quorum?.problem?.startsWith('No quorum'));
+        await live.until(({ isStale }) => isStale);
+        assert.notEqual(live.view?.services[0]?.health, 'healthy');
+      },
+    );
 });
