@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import { inThisThread } from '../../../base/threads/testing/in-this-thread.ts';
 import type { Env } from '../../../../shared/kit/env.ts';
 import { hostSubnets } from './host-subnets.ts';
 import { initialNetworkSpecs } from '../../../../shared/model/networks/networks.ts';
@@ -51,7 +52,10 @@ type Scene = {
 } & AsyncDisposable;
 
 /** A store with the networks of a new cluster, and an allocator that runs. */
-async function open(setUp: (tx: Transaction) => void = () => undefined): Promise<Scene> {
+async function open(
+  setUp: (tx: Transaction) => void = () => undefined,
+  hasThread = false,
+): Promise<Scene> {
   const env = testEnv();
   const { store } = openMemoryStore(env);
   await store.update((tx) => {
@@ -61,13 +65,17 @@ async function open(setUp: (tx: Transaction) => void = () => undefined): Promise
     }
     setUp(tx);
   });
-  const { allocation, term } = await lead(store, env);
+  const { allocation, term } = await lead(store, env, hasThread);
   return { store, allocation, env, [Symbol.asyncDispose]: () => term[Symbol.asyncDispose]() };
 }
 
-async function lead(store: Store, env: Env): Promise<{ allocation: Allocation; term: Term }> {
+async function lead(
+  store: Store,
+  env: Env,
+  hasThread = false,
+): Promise<{ allocation: Allocation; term: Term }> {
   const term = new Term({ store, env });
-  const allocation = new Allocation(term.leading);
+  const allocation = new Allocation(term.leading, hasThread ? undefined : inThisThread);
   await term.start(allocation);
   return { allocation, term };
 }
@@ -377,7 +385,10 @@ test('the next leader changes nothing of what the store holds, and goes on from 
 });
 
 test('killed threads lose nothing and double nothing', async () => {
-  await using scene = await open((tx) => tx.networks.create(subnetOf('front', '10.9.0.0/20')));
+  await using scene = await open(
+    (tx) => tx.networks.create(subnetOf('front', '10.9.0.0/20')),
+    true,
+  );
   const { store, allocation } = scene;
   const endpoint = { ports: [{ targetPort: 80 }] };
   const service = Service.create({ id: 's', spec: serviceSpec(['front'], endpoint) });

@@ -5,6 +5,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { RUNS_LONG } from '../../../../../test/support/long.ts';
 import { Random } from '../../../../shared/kit/random.ts';
 import { NodeSpecAvailability } from '../../../../shared/wire/gen/specs.ts';
 import { NodeStatusState, TaskState } from '../../../../shared/wire/gen/types.ts';
@@ -36,7 +37,7 @@ function reserved(view: View): Map<string, number> {
 }
 
 class Chaos {
-  readonly cluster = new PlacementCluster();
+  readonly cluster = new PlacementCluster({ hasThread: true });
   readonly #random: Random;
   readonly #nodeOf = new Map<string, string>();
   #services: string[] = [];
@@ -162,7 +163,7 @@ class Chaos {
   }
 }
 
-for (const seed of [1n, 2n, 3n]) {
+for (const seed of RUNS_LONG ? [1n, 2n, 3n] : [1n]) {
   test(`[PL73] under the random load and thread crashes of seed ${seed}, no task is lost or placed twice, and no node is overfilled`, async () => {
     const chaos = new Chaos(seed);
     await using cluster = chaos.cluster;

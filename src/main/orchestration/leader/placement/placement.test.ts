@@ -192,7 +192,7 @@ test('[PL72] the reason why a task is pending is written once, and cleared when 
 });
 
 test('[PL72] generic resources are written with the decision', async () => {
-  await using cluster = new PlacementCluster();
+  await using cluster = new PlacementCluster({ hasThread: true });
   await cluster.node('a', {}, { generic: [gpu('x'), gpu('y'), gpu('z')] });
   await cluster.lead();
   const spec = { task: { resources: { reservations: { generic: [gpus(2)] } } } };
@@ -233,7 +233,7 @@ test('[PL70] a device that an uncommitted write removes is given to no task', as
 });
 
 test('[PL73] no task is lost or placed twice when the thread crashes under load', async () => {
-  await using cluster = new PlacementCluster();
+  await using cluster = new PlacementCluster({ hasThread: true });
   const names = Array.from({ length: 10 }, (_, n) => `n${n}`);
   for (const name of names) await cluster.node(name, {}, { nanoCpus: 300e9 });
   await cluster.lead();

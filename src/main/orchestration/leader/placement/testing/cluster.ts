@@ -1,5 +1,6 @@
-/** A small cluster with a real store and the real placement thread, for tests of the controller. */
+/** A small cluster with a real store and the real placement engine, for tests of the controller. */
 import assert from 'node:assert/strict';
+import { inThisThread } from '../../../../base/threads/testing/in-this-thread.ts';
 import type { Env } from '../../../../../shared/kit/env.ts';
 import { Random } from '../../../../../shared/kit/random.ts';
 import { Node, Service, type Task } from '../../../../../shared/wire/gen/objects.ts';
@@ -25,10 +26,13 @@ export class PlacementCluster implements AsyncDisposable {
   placement: Placement | undefined;
   #term: Term | undefined;
   readonly #env: Env;
+  readonly #hasThread: boolean;
   #ids = 0;
   #versions = 0;
 
-  constructor(options: { readonly manual?: boolean } = {}) {
+  /** @param options `hasThread` gives placement a thread of its own, which the test can kill */
+  constructor(options: { readonly manual?: boolean; readonly hasThread?: boolean } = {}) {
+    this.#hasThread = options.hasThread ?? false;
     const random = new Random(1n);
     this.#env = {
       nowMs: () => Date.now(),
@@ -47,7 +51,8 @@ export class PlacementCluster implements AsyncDisposable {
     const note = (fields: object): void => void this.errors.push(fields);
     const log: Log = { ...silentLog, warn: note, error: note };
     const term = (this.#term = new Term({ store: this.store, env: this.#env, log }));
-    this.placement = new Placement(term.leading, undefined, inventory);
+    const open = this.#hasThread ? undefined : inThisThread;
+    this.placement = new Placement(term.leading, open, inventory);
     await term.start(this.placement, ...others(term.leading));
   }
 
