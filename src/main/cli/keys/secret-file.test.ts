@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { test } from 'node:test';
-import { BackupHeader } from '../../../shared/wire/gen/operations.ts';
+import { BackupHeader, BackupSeal } from '../../../shared/wire/gen/operations.ts';
 import { BackupFile, writeBackup } from '../../cluster/backup/backup-file.ts';
 import { credentialsOf, targetPassphraseOf } from '../backup/secrets.ts';
 import { newPassphraseOf, passphrasesOf } from './passphrase.ts';
@@ -45,7 +45,10 @@ test('a secret file means the same however an editor has saved it', async () => 
   assert.deepEqual(await passphrasesOf(path), [Buffer.from(' ')], 'an old backup still opens');
 });
 
-test("a backup opens with the exact bytes of the passphrase's file, or with its text", async () => {
+test("a backup opens with the exact bytes of the passphrase's file, or with its text", async (t) => {
+  // A backup stores the cost of its key, and the real cost is half a second for each attempt.
+  const seal = BackupSeal.create({ cost: 2, blockSize: 1, parallelization: 1 });
+  t.mock.method(BackupSeal, 'create', () => ({ ...seal }));
   await using directory = await mkdtempDisposable(join(tmpdir(), 'skein-secret-'));
   const [path, backup] = [join(directory.path, 'secret'), join(directory.path, 'backup')];
   await writeFile(path, '\uFEFFopen sesame \r\n\r\n');
@@ -54,7 +57,7 @@ test("a backup opens with the exact bytes of the passphrase's file, or with its 
       header: BackupHeader.create(),
       pieces: Readable.from([Buffer.from('state')]),
     };
-    const options = { passphrase: Buffer.from(written), overwrite: true, isLowMemory: true };
+    const options = { passphrase: Buffer.from(written), overwrite: true };
     await writeBackup(backup, content, options);
     using file = new BackupFile(backup, ...(await passphrasesOf(path)));
     return [...file.pieces()].join();

@@ -10,7 +10,8 @@ import {
 } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { after, before, describe, test } from 'node:test';
+import { after, before, describe, mock, test } from 'node:test';
+import { RUNS_LONG } from '../../../../test/support/long.ts';
 import { BackupHeader, BackupSeal } from '../../../shared/wire/gen/operations.ts';
 import { BackupFile, writeBackup } from './backup-file.ts';
 import { newEncryption } from './encryption.ts';
@@ -52,7 +53,12 @@ describe('backup file', () => {
     encrypted = join(directory, 'sealed');
     scratch = join(directory, 'scratch');
     await writeBackup(path, content());
-    await writeBackup(encrypted, content(), { passphrase: PASSPHRASE });
+    // A backup stores the cost of its key, and the real cost is half a second for each attempt.
+    const seal = { ...newEncryption(false), cost: 2 };
+    const cheap = mock.method(BackupSeal, 'create', () => seal);
+    await writeBackup(encrypted, content(), { passphrase: PASSPHRASE }).finally(() =>
+      cheap.mock.restore(),
+    );
   });
   after(() => rm(directory, { recursive: true }));
 
@@ -113,7 +119,8 @@ describe('backup file', () => {
 
   test('[BAK2] a file with any bit changed is refused', async () => {
     const whole = await readFile(path);
-    for (let bit = 0; bit < whole.length * 8; bit += 1) {
+    // A step of 7 reaches every byte, and every place in a byte.
+    for (let bit = 0; bit < whole.length * 8; bit += RUNS_LONG ? 1 : 7) {
       const changed = Buffer.from(whole);
       changed[bit >> 3]! ^= 1 << (bit & 7);
       await refused(
