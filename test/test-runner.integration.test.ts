@@ -8,9 +8,11 @@ import { after, test } from 'node:test';
 import { ROOT } from '../tools/test-runner/stages.ts';
 import { longTest } from './support/long.ts';
 
-/** Passes only if its hooks run around its own tests, and no others. */
+/** Passes only if its hooks run around its own tests and no others, and it sees no other file's variable. */
 const SHARES = `
   const { pid } = await import('./pid.ts');
+  if (process.env.LEFT) throw new Error('another file has left a variable');
+  process.env.LEFT = '1';
   const calls = [];
   test.before(() => new Promise((resolve) => setTimeout(resolve, 20)).then(() => calls.push('before')));
   test.beforeEach(() => calls.push('each'));
@@ -43,7 +45,7 @@ for (const [path, code] of Object.entries({
   'src/shares/pid.ts': 'export const { pid } = process;',
   'src/shares/a.test.ts': SHARES,
   'src/shares/b.test.ts': SHARES,
-  'src/shares/c.test.ts': 'test(`alone in ${process.pid}`, () => {});',
+  'src/shares/c.test.ts': 'test(`alone in ${process.pid}`, () => void process.memoryUsage());',
   'src/fails/loads.test.ts': "throw new Error('on load');",
   'src/fails/hook.test.ts': "test.after(() => { throw new Error('after'); }); test('a', () => {});",
   'src/fails/late.test.ts': "test('a', () => new Promise((_, fail) => setTimeout(fail, 20)));",
@@ -192,7 +194,7 @@ test('the output of a linter is printed only if it fails', (t) => {
   assert.deepEqual(stdout.match(/^\w+ (?:out|err)$/gm)?.toSorted(), ['oxlint err', 'oxlint out']);
 });
 
-longTest("a component's files share a process, unless they use its state", () => {
+longTest("an area's files share a process, unless they measure it", () => {
   const { status, stdout } = npmTest(['src/shares', '--verbose']);
   assert.equal(status, 0, stdout);
   const [first, ...others] = stdout.match(/(?<=✔ shared in )\d+/g) ?? [];

@@ -1,12 +1,17 @@
-/** Loading and compiling the modules takes longer than most unit tests and many simulations, so the files of a component share a process. */
+/** Loading and compiling the modules takes longer than most unit tests and many simulations, so the files of an area share a process. */
 import { readFileSync, writeFileSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { ROOT, stageOf } from './stages.ts';
 import { medianSeconds } from './times.ts';
 
-/** A file that reads or changes the state of its process, such as variables, memory or timers, gets its own. */
-const USES_PROCESS = /\b(?:process|performance|mock)\.\w|\b(?:globalThis|virtualTime)\b/;
+/** The folder whose files share a process. The largest parts of `src/main` have their own, and so run side by side. */
+const AREA =
+  /^(?:src\/main\/(?:cluster|commands|orchestration|status)|src\/\w+|test\/sim\/[\w-]+|test\/sim|test)(?=\/)/;
+
+/** Other files would disturb one that measures the whole process, or replaces its clock or other globals. */
+const NEEDS_OWN_PROCESS =
+  /\bprocess\.(?:getActiveResourcesInfo|memoryUsage)\b|\bmock\.\w+\((?:globalThis|performance|process|Abort)/;
 
 const SUFFIX = '.shared.mjs';
 
@@ -16,15 +21,30 @@ export const isSharedScript = (path: string): boolean => path.endsWith(SUFFIX);
 function groupOf(file: string): string {
   const stage = stageOf(file);
   const canShare =
-    (stage === 'sim' || (stage === 'unit' && file.startsWith('src/'))) &&
-    !USES_PROCESS.test(readFileSync(join(ROOT, file), 'utf8'));
-  return canShare ? dirname(file).split('/').slice(0, 3).join('-') : file;
+    (stage === 'unit' || stage === 'sim') &&
+    !NEEDS_OWN_PROCESS.test(readFileSync(join(ROOT, file), 'utf8'));
+  const area = canShare ? AREA.exec(file)?.[0] : undefined;
+  return area?.replaceAll('/', '-') ?? file;
 }
+
+/**
+ * Each file starts with the process's original variables. The compile cache is written after each file, because Node
+ * would wait for the exit, and the other processes would meanwhile strip the same modules of their types.
+ */
+const PREAMBLE = `import { flushCompileCache } from 'node:module';
+import { test } from 'node:test';
+const variables = { ...process.env };
+function tidy() {
+  for (const name of Object.keys(process.env)) if (!(name in variables)) delete process.env[name];
+  Object.assign(process.env, variables);
+  flushCompileCache();
+}
+`;
 
 /** The suite collects the file's tests and hooks. The test around it delays the import until the file's turn. */
 function testOf(file: string): string {
   const [name, url] = [file, pathToFileURL(join(ROOT, file))].map((text) => JSON.stringify(text));
-  return `test(${name}, () => test.suite(${name}, () => import(${url})));\n`;
+  return `test(${name}, (t) => { t.after(tidy); return test.suite(${name}, () => import(${url})); });\n`;
 }
 
 const secondsOf = (group: readonly string[]): number =>
@@ -40,7 +60,7 @@ export function shareProcesses(files: readonly string[], directory: string): str
     .flatMap(([name, group]) => {
       if (group.length === 1) return group;
       const script = join(directory, name + SUFFIX);
-      writeFileSync(script, `import { test } from 'node:test';\n${group.map(testOf).join('')}`);
+      writeFileSync(script, PREAMBLE + group.map(testOf).join(''));
       return script;
     });
 }
