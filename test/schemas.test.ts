@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { Ajv } from 'ajv';
 import { parse } from 'yaml';
+import { RUNS_LONG } from './support/long.ts';
 import { CLUSTER_FILE } from '../src/main/cli/cluster-file/file.ts';
 import { OWN_KEYS, TOP_OWN_KEYS } from '../src/shared/stack/compose/keys.ts';
 import { fileKind, type FileKind } from '../src/shared/stack/compose/kind.ts';
@@ -165,7 +166,7 @@ test('the Compose schema refuses no value in x-skein that the reader accepts', (
   );
   assert.ok(refused.length > 300);
   assert.deepEqual(
-    refused.filter((yaml) => composeErrors(yaml) === ''),
+    refused.filter((yaml, at) => (RUNS_LONG || at % 3 === 0) && composeErrors(yaml) === ''),
     [],
   );
 });

@@ -6,6 +6,7 @@
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
 import { test } from 'node:test';
+import { RUNS_LONG } from '../support/long.ts';
 import { fc } from '../support/fast-check.ts';
 import { ENUMS, MESSAGES } from '../../src/shared/wire/gen/descriptor.ts';
 import { SERVICES } from '../../src/shared/wire/gen/services.ts';
@@ -179,7 +180,7 @@ for (const [name, codec] of codecs) {
       fc.property(messageOf(name, 3), (message) => {
         assert.deepEqual(codec.decode(codec.encode(message)), message);
       }),
-      { numRuns: 20 },
+      { numRuns: RUNS_LONG ? 20 : 6 },
     );
   });
 }
@@ -195,7 +196,7 @@ test('garbage is refused with a WireError and never anything else', async () => 
         }
       }
     }),
-    { numRuns: 100 },
+    { numRuns: RUNS_LONG ? 100 : 20 },
   );
 });
 

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import { RUNS_LONG } from '../../../test/support/long.ts';
 import { fc } from '../../../test/support/fast-check.ts';
 import { MachineTable } from '../../shared/model/networks/machine-table.ts';
 import { namedTask } from '../../shared/model/networks/named-tasks.ts';
@@ -212,7 +213,7 @@ test('[TUN10] [VIP31] [NAM20] any sequence of changes gives the names, tunnel en
     await world.check(world.leader.snapshot());
     await world.node.close();
   });
-  await fc.assert(property, { numRuns: 60 });
+  await fc.assert(property, { numRuns: RUNS_LONG ? 60 : 25 });
 });
 
 /** Counts the lookups in all maps and sets, and the steps of their iterators. */

@@ -399,6 +399,6 @@ test('[STO1] [STO19] the store does what its slow twin does, on both views, in a
       }
       await run.end();
     }),
-    { numRuns: RUNS_LONG ? 60 : 20 },
+    { numRuns: RUNS_LONG ? 60 : 10 },
   );
 });

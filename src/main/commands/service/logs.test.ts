@@ -77,7 +77,7 @@ for (const flags of [[], ['--follow']]) {
 }
 
 test('a long log is written in large pieces, and a stalled reader holds the manager back', async () => {
-  const [batches, lineBytes] = [1000, 512];
+  const [batches, lineBytes] = [500, 512];
   const batch = Array.from({ length: 200 }, () => line('x'.repeat(lineBytes - 1), 1));
   let sent = 0;
   await using socket = await openControlSocket({

@@ -1,6 +1,7 @@
 /** Requests that nobody would write by hand: every one is answered or refused, and never half done. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { RUNS_LONG } from '../../../../test/support/long.ts';
 import { fc } from '../../../../test/support/fast-check.ts';
 import { SERVICES } from '../../../shared/wire/gen/services.ts';
 import { CreateServiceRequest } from '../../../shared/wire/gen/control.ts';
@@ -115,7 +116,7 @@ test('[CTL91] a damaged service is refused as a whole, or stored as a whole', as
       assert.equal(services.length, isStored ? 1 : 0);
       if (isStored) assert.deepEqual(services[0]?.spec, request.spec);
     }),
-    { numRuns: 2000 },
+    { numRuns: RUNS_LONG ? 2000 : 1000 },
   );
   assert.ok(ends.stored > 10 && ends.refused > 100, JSON.stringify(ends));
 });
@@ -149,7 +150,7 @@ test('[CTL91] whatever the fields hold, every call is answered or refused', asyn
       reached.add(name);
       await answered(bench, name, request);
     }),
-    { numRuns: 6000 },
+    { numRuns: RUNS_LONG ? 6000 : 2000 },
   );
   assert.equal(reached.size, NAMES.length, 'every method was reached');
 });

@@ -1,6 +1,7 @@
 /** Generated pairs of faults: what a person reads in the messages, against which addresses answer. In virtual time. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { RUNS_LONG } from '../../../../test/support/long.ts';
 import { TEST_SEED } from '../../../../test/support/seed.ts';
 import { Random } from '../../../shared/kit/random.ts';
 import { withNeeds } from '../../../shared/model/depends-on.ts';
@@ -334,7 +335,7 @@ async function runPair(seed: bigint): Promise<number> {
   return failures;
 }
 
-const PAIRS = 8n;
+const PAIRS = RUNS_LONG ? 8n : 4n;
 
 test('[ALR94] [ALR95] [ALR96] [ALR97] after any two faults, the messages have said what is down, and only that', async (t) => {
   let failures = 0;

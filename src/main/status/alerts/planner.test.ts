@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { RUNS_LONG } from '../../../../test/support/long.ts';
 import { TEST_SEED } from '../../../../test/support/seed.ts';
 import { Random } from '../../../shared/kit/random.ts';
 import { classOf, PROBLEM_CODES } from '../../../shared/model/monitoring/problems.ts';
@@ -155,7 +156,7 @@ test('[ALR16] a shorter delay never sends a problem later, however it flaps', (t
   t.diagnostic(`SKEIN_SEED=${TEST_SEED}`);
   const random = new Random(TEST_SEED);
   const codes = ['crashing', 'waiting', 'data-lost'];
-  for (let run = 0; run < 150; run += 1) {
+  for (let run = 0; run < (RUNS_LONG ? 150 : 30); run += 1) {
     const code = codes[run % codes.length] ?? assert.fail();
     const seconds = [0, 5, 30, 60, 119, 120, 121, 300, random.below(400)].toSorted((a, b) => a - b);
     const worlds = seconds.map((each) => new World({ after: durationOf(each * 1000) }));

@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { TEST_SEED } from '../../../../test/support/seed.ts';
+import { RUNS_LONG } from '../../../../test/support/long.ts';
 import { SENT_LABEL } from '../../../shared/client/deploy/versions.ts';
 import { Random } from '../../../shared/kit/random.ts';
 import { LABELS } from '../../../shared/model/labels/table.ts';
@@ -134,9 +136,8 @@ test('[PRV25] previews that have used up their budget are refused, even in the p
 });
 
 test('[RLS100] [RLS101] [RLS103] [PRV25] any deploys stay within the budget, as planned, and keep the way back', async (t) => {
-  const seed = BigInt(Date.now());
-  t.diagnostic(`seed ${seed}`);
-  const random = new Random(seed);
+  t.diagnostic(`seed ${TEST_SEED}`);
+  const random = new Random(TEST_SEED);
   const { context, deploy, releases, storedBytes, makePreview } = await setUp();
   const [ordinary, previews] = [
     ['shop', 'blog'],
@@ -148,7 +149,7 @@ test('[RLS100] [RLS101] [RLS103] [PRV25] any deploys stay within the budget, as 
     stacks
       .flatMap(releases)
       .flatMap((each) => (each.expired ? `${each.stack} ${each.number}` : []));
-  for (let i = 0; i < 250; i += 1) {
+  for (let i = 0; i < (RUNS_LONG ? 250 : 100); i += 1) {
     const stack = stacks[random.below(4)] ?? '';
     const [others, divisor] = previews.includes(stack) ? [ordinary, 10] : [previews, 1];
     const ofOthers = storedBytes(others);

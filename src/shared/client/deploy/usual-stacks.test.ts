@@ -94,10 +94,11 @@ const SAVED: readonly (readonly [string, 'same' | 'told', (text: string) => stri
   ['with long dashes', 'told', (text) => text.replaceAll('--', '—')],
 ];
 
+const ORIGINALS = new Map(USUAL_STACKS.map((stack) => [stack, desiredOf(stack)]));
+
 for (const [how, outcome, save] of SAVED) {
   test(`a file that is saved ${how} gives the same stack, or a message that says what is wrong`, () => {
-    for (const stack of USUAL_STACKS) {
-      const { notes, ...desired } = desiredOf(stack);
+    for (const [stack, { notes, ...desired }] of ORIGINALS) {
       try {
         const { notes: more, ...saved } = read(stack, Buffer.from(save(textOf(stack))));
         const isSame = isDeepStrictEqual(saved, desired);

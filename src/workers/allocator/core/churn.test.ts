@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { fc } from '../../../../test/support/fast-check.ts';
-import { longTest } from '../../../../test/support/long.ts';
+import { longTest, RUNS_LONG } from '../../../../test/support/long.ts';
 import { TEST_SEED } from '../../../../test/support/seed.ts';
 import { Random } from '../../../shared/kit/random.ts';
 import { type NetworkInit, World } from '../testing/world.ts';
@@ -168,7 +168,7 @@ test('[AL1] [AL3] [AL12] [AL17] [AL18] [AL20] [AL29] property: churn never doubl
       churn.world.turn();
       churn.end();
     }),
-    { numRuns: 150 },
+    { numRuns: RUNS_LONG ? 150 : 50 },
   );
 });
 

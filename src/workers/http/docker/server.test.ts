@@ -5,6 +5,7 @@ import { PassThrough } from 'node:stream';
 import { text as textOf } from 'node:stream/consumers';
 import { after, test } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
+import { RUNS_LONG } from '../../../../test/support/long.ts';
 import { TEST_SEED } from '../../../../test/support/seed.ts';
 import { rawExchange, serveDockerApi } from '../../../../test/support/docker-api.ts';
 import { until } from '../../../../test/support/until.ts';
@@ -354,7 +355,7 @@ test(`[HTTP9] mutated requests succeed, or fail and change nothing (SEED=${seed}
     Mode: { Replicated: { Replicas: 2 } },
   });
   const statuses = new Set<string>();
-  for (let round = 0; round < 400; round += 1) {
+  for (let round = 0; round < (RUNS_LONG ? 400 : 150); round += 1) {
     const named = valid.replace('web', `web${round === 0 ? '' : round}`);
     const body = random.below(3) === 0 ? named : mutate(named);
     const head = `${pick(targets)} HTTP/1.1\r\nContent-Type: application/json\r\n`;

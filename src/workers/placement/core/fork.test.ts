@@ -4,6 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { RUNS_LONG } from '../../../../test/support/long.ts';
 import { fc } from '../../../../test/support/fast-check.ts';
 import { Placer } from './placer.ts';
 import { nodeFacts, profile } from './testing/fixtures.ts';
@@ -56,5 +57,6 @@ test('[PL13] [PL14] [PL57] the scheduler spreads tasks over label values like th
         }
       },
     ),
+    { numRuns: RUNS_LONG ? 100 : 30 },
   );
 });

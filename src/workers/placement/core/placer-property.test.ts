@@ -6,7 +6,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { fc } from '../../../../test/support/fast-check.ts';
-import { longTest } from '../../../../test/support/long.ts';
+import { longTest, RUNS_LONG } from '../../../../test/support/long.ts';
 import { TEST_SEED } from '../../../../test/support/seed.ts';
 import { Random } from '../../../shared/kit/random.ts';
 import type { Explanation } from '../../../shared/lanes/placement.ts';
@@ -335,7 +335,7 @@ test('[PL50] the scheduler makes the same decisions as the brute-force reference
         pair.run({ t: 'turn', passedMs: 1_000, limit: 100 });
       },
     ),
-    { numRuns: 300 },
+    { numRuns: RUNS_LONG ? 300 : 100 },
   );
 });
 
@@ -390,5 +390,6 @@ test('[PL31] the tasks on a node never exceed its resources, host ports or max r
         assert.ok(its.profile.replicasMax === 0 || alike.length <= its.profile.replicasMax);
       }
     }),
+    { numRuns: RUNS_LONG ? 100 : 40 },
   );
 });

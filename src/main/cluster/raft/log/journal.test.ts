@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, test } from 'node:test';
 import { crc32 } from 'node:zlib';
+import { RUNS_LONG } from '../../../../../test/support/long.ts';
 import { JOURNAL_BYTES, JournalError, readJournal } from './journal.ts';
 
 const START = { number: 0, offset: 0 };
@@ -76,7 +77,8 @@ test('[LOG21] a record in the middle that is damaged is an error, and so is a jo
 test('[LOG18] a byte that the disk has changed is put right, in any record and at any place', async () => {
   await write('first', 'second', 'last');
   const bytes = 3 * 16 + 'firstsecondlast'.length;
-  for (let at = 0; at < bytes; at += 1) {
+  // A step of 3 reaches each field of each record.
+  for (let at = 0; at < bytes; at += RUNS_LONG ? 1 : 3) {
     await damage(at);
     assert.deepEqual(read(), ['first', 'second', 'last'], `byte ${at}`);
     await damage(at);

@@ -1,6 +1,7 @@
 /** The problems of services, under the real controllers in virtual time. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { RUNS_LONG } from '../../../../../test/support/long.ts';
 import { TEST_SEED } from '../../../../../test/support/seed.ts';
 import { RESTART_DEFAULT_LABEL } from '../../../../shared/model/services/default-restart.ts';
 import { NODE_MESSAGE } from '../../../../shared/model/nodes/node-status.ts';
@@ -606,7 +607,7 @@ test('[PRB7] after random faults the list equals one that is computed from scrat
   const fleet = new Watched(seed);
   const pick = <T>(...items: readonly T[]): T => items[fleet.random.below(items.length)]!;
   fleet.roomPerNode = 3;
-  for (let round = 0; round < 40; round += 1) {
+  for (let round = 0; round < (RUNS_LONG ? 40 : 15); round += 1) {
     const { READY, DOWN } = NodeStatusState;
     if (pick(true, false)) {
       fleet.setNode(pick('n1', 'n2', 'n3'), pick(READY, READY, DOWN), pick(ACTIVE, ACTIVE, DRAIN));

@@ -5,6 +5,7 @@ import { mkdtempDisposable } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { RUNS_LONG } from '../../../../../test/support/long.ts';
 import { TEST_SEED } from '../../../../../test/support/seed.ts';
 import { Random } from '../../../../shared/kit/random.ts';
 import { volumeRepository } from '../../../../shared/model/backups/backups.ts';
@@ -310,14 +311,15 @@ async function play(seed: bigint, location: string, seen: Set<string>): Promise<
 
 test('[BAK77] [BAK78] [BAK79] [BAK80] exactly the backups that a rewind has cut off are unknown, and none of them expires', async () => {
   const seen = new Set<string>();
+  const expected = ['expired', 'no problem', 'older one expired', 'problem', 'taken'];
   for (let run = 0n; run < 14n; run += 1n) {
+    if (!RUNS_LONG && run >= 4n && seen.size === expected.length) break;
     await using target = await mkdtempDisposable(join(tmpdir(), 'skein-unknown-'));
     const seed = TEST_SEED * 100n + run;
     await play(seed, target.path, seen).catch((cause: unknown) => {
       throw new Error(`run ${run} of seed ${TEST_SEED} has failed`, { cause });
     });
   }
-  const expected = ['expired', 'no problem', 'older one expired', 'problem', 'taken'];
   assert.deepEqual([...seen].toSorted(), expected);
 });
 

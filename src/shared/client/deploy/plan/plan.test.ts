@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { longTest } from '../../../../../test/support/long.ts';
+import { longTest, RUNS_LONG } from '../../../../../test/support/long.ts';
 import { TEST_SEED } from '../../../../../test/support/seed.ts';
 import { fc } from '../../../../../test/support/fast-check.ts';
 import { withCluster } from '../../../../main/cli/connection.ts';
@@ -310,7 +310,7 @@ test('the control API accepts every step between any two arrangements of ports a
     t.diagnostic(`seed ${seed}`);
     for (const services of await fc.sample(anyStack, {
       seed,
-      numRuns: 40,
+      numRuns: RUNS_LONG ? 40 : 15,
     })) {
       await deployStack(late, stackOf(services));
       await allocate();
