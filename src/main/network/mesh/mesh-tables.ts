@@ -63,6 +63,20 @@ export class MeshTables {
     return this.#areMachinesRestored;
   }
 
+  /** Whether the service of one of this host's tasks has another healthy task, on a node that is not down. */
+  hasOtherBackend(taskId: string): boolean {
+    const { virtualIps } = this.machines;
+    return virtualIps.networks().some((networkId) => {
+      const local = virtualIps.host(networkId);
+      const serviceId = local?.task(taskId)?.places[0]?.serviceId;
+      if (local === undefined || serviceId === undefined) return false;
+      const isOther = ({ id, healthy, lastResort, places }: NeighbourTask): boolean =>
+        id !== taskId && healthy && !lastResort && places[0]?.serviceId === serviceId;
+      const hosts = [local, ...this.machines.hosts(networkId)];
+      return hosts.some((host) => host.entries().some(({ task }) => isOther(task)));
+    });
+  }
+
   mergeRoutes(changes: RouteChanges): void {
     const isUrgent = changes.services.some(({ id, ports }) => {
       const known = this.routes.services.get(id);

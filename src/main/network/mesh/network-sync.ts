@@ -3,7 +3,7 @@
  * task has left its virtual IP everywhere before it is stopped (JRN9 to JRN12).
  */
 
-/** The longest wait for a node that does not confirm. */
+/** How long one call waits for a node that does not confirm. The caller may call again (JRN15). */
 export const SYNC_TIMEOUT_MS = 5000;
 /** A node that has not answered for this long may be asked again, because it does not retry a failed confirmation. */
 export const ASK_AGAIN_MS = 1000;

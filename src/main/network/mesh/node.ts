@@ -341,6 +341,7 @@ export class NodeMesh {
     await this.#networks.sync(
       taskId,
       () => this.#ordered.has(taskId) && tables.portSource === 'routes',
+      () => tables.hasOtherBackend(taskId),
     );
     await sleep(drainMs);
     await this.#thread.drain([taskId], ANSWER_MS);
