@@ -1,4 +1,4 @@
-/** The commands, against three managers in their own processes and Knot DNS. */
+/** The commands, against managers in their own processes and Knot DNS. */
 import assert from 'node:assert/strict';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -8,6 +8,7 @@ import { freePort } from '../support/cluster.ts';
 import { resolved, ZONE } from '../support/dns.ts';
 import { filesContaining } from '../support/files-containing.ts';
 import { knotMissing, startKnot } from '../support/knot.ts';
+import { RUNS_LONG } from '../support/long.ts';
 import { type ManagerProcess, Managers } from '../support/managers.ts';
 import { Undo } from '../support/undo.ts';
 import { FakeTerminal } from '../../src/main/cli/testing/control-socket.ts';
@@ -60,9 +61,11 @@ test('managed records', { skip: knotMissing() }, async (t) => {
     addresses.set(manager, address);
     return manager;
   }
-  for (const last of [1, 2, 3]) await start(await managers.prepare(), `192.0.2.${last}`);
+  for (const last of RUNS_LONG ? [1, 2, 3] : [1, 2])
+    await start(await managers.prepare(), `192.0.2.${last}`);
   const leader = await managers.leader();
-  const [a = assert.fail(), b = assert.fail()] = managers.all.filter((each) => each !== leader);
+  // With two managers, both names are the follower.
+  const [a = assert.fail(), b = a] = managers.all.filter((each) => each !== leader);
   const file = (name: string): string => join(a.place.directory, name);
   const zone = { zone: ZONE, records: [`shop A ${OLD}`] };
   const knot = await startKnot({
@@ -112,10 +115,24 @@ test('managed records', { skip: knotMissing() }, async (t) => {
 
   await t.test('[DNS8] a drain ends when the address is out', async () => {
     await skein(a, 'node:drain', b.name);
-    await pointsTo(leader, a);
+    await pointsTo(...managers.all.filter((each) => each !== b));
     await skein(a, 'node:update', '--availability=active', b.name);
     await managers.until('the node is back', () => pointsTo(leader, a, b));
   });
+
+  const checkKey = () =>
+    t.test('[DNS12] the key is in no output, log or state file', async () => {
+      const secret = readFileSync(knot.keyFile, 'utf8').trim();
+      assert.match(await skein(a, 'dns:provider:ls', '--format=json'), /"keyName":"skein-key"/);
+      assert.deepEqual((await a.control.ListSecrets({})).secrets, []);
+      assert.ok(!printed.includes(secret));
+      for (const { name, stateDir } of managers.all) {
+        assert.ok(!readFileSync(file(`${name}.log`), 'utf8').includes(secret));
+        assert.deepEqual(filesContaining(stateDir, secret), []);
+      }
+    });
+
+  if (!RUNS_LONG) return await checkKey();
 
   const updates = (): number => knot.log().match(/DDNS, finished, serial/g)?.length ?? 0;
   await t.test(
@@ -163,16 +180,7 @@ test('managed records', { skip: knotMissing() }, async (t) => {
     },
   );
 
-  await t.test('[DNS12] the key is in no output, log or state file', async () => {
-    const secret = readFileSync(knot.keyFile, 'utf8').trim();
-    assert.match(await skein(a, 'dns:provider:ls', '--format=json'), /"keyName":"skein-key"/);
-    assert.deepEqual((await a.control.ListSecrets({})).secrets, []);
-    assert.ok(!printed.includes(secret));
-    for (const { name, stateDir } of managers.all) {
-      assert.ok(!readFileSync(file(`${name}.log`), 'utf8').includes(secret));
-      assert.deepEqual(filesContaining(stateDir, secret), []);
-    }
-  });
+  await checkKey();
 
   await t.test('[DNS8] a drain fails if the provider does', async () => {
     await knot.stop();
