@@ -1,4 +1,4 @@
-/** Loading and compiling the modules takes longer than most unit tests and many simulations, so the files of an area share a process. */
+/** Loading and compiling the modules takes longer than many a test file, so the files of an area share a process. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
@@ -8,6 +8,9 @@ import { medianSeconds } from './times.ts';
 /** The folder whose files share a process. The largest parts of `src/main` have their own, and so run side by side. */
 const AREA =
   /^(?:src\/main\/(?:cluster|commands|orchestration|status)|src\/\w+|test\/sim\/[\w-]+|test\/sim|test)(?=\/)/;
+
+/** Integration tests take longer, so their groups are smaller. */
+const COMPONENT = /^(?:src\/\w+\/[\w-]+|test)(?=\/)/;
 
 /** Other files would disturb one that measures the whole process, or replaces its clock or other globals. */
 const NEEDS_OWN_PROCESS =
@@ -21,9 +24,10 @@ export const isSharedScript = (path: string): boolean => path.endsWith(SUFFIX);
 function groupOf(file: string): string {
   const stage = stageOf(file);
   const canShare =
-    (stage === 'unit' || stage === 'sim') &&
+    stage !== 'e2e' &&
+    stage !== 'smoke' &&
     !NEEDS_OWN_PROCESS.test(readFileSync(join(ROOT, file), 'utf8'));
-  const area = canShare ? AREA.exec(file)?.[0] : undefined;
+  const area = canShare ? (stage === 'integration' ? COMPONENT : AREA).exec(file)?.[0] : undefined;
   return area?.replaceAll('/', '-') ?? file;
 }
 
