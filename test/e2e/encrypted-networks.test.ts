@@ -220,9 +220,10 @@ describe('an encrypted network of two hosts', { skip: whyNoEngine() ?? false }, 
     assert.match(syn, /mss 1310,/);
   });
 
+  const inOne = (script: string): Promise<string> =>
+    one.engine.inside(containerOf(one.task), 'sh', '-c', script);
+
   test("[TUN1] a service's name leads to its virtual IP, and tasks.NAME to its task", async () => {
-    const inOne = (script: string): Promise<string> =>
-      one.engine.inside(containerOf(one.task), 'sh', '-c', script);
     const virtualIps = two.task.endpoint?.virtualIps.map(({ addr }) => addr.split('/')[0]) ?? [];
     const addresses = two.task.networks.flatMap(addressesIn);
     for (const [name, expected] of [

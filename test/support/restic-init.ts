@@ -3,11 +3,10 @@ import { createCipheriv, hash, randomBytes, scryptSync } from 'node:crypto';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 
-const numberOf = (littleEndian: Buffer): bigint =>
-  BigInt(`0x${Buffer.from(littleEndian).reverse().toString('hex')}`);
+const numberOf = (littleEndian: Buffer): bigint => BigInt(`0x${littleEndian.toReversed().toHex()}`);
 
 /** Node has Poly1305 only as a part of ChaCha20-Poly1305. */
-function poly1305(data: Buffer, r: Buffer, s: Buffer): Buffer {
+function poly1305(data: Buffer, r: Buffer, s: Buffer): Uint8Array {
   const factor = numberOf(r) & 0x0ffffffc0ffffffc0ffffffc0fffffffn;
   let sum = 0n;
   for (let at = 0; at < data.length; at += 16) {
@@ -15,7 +14,7 @@ function poly1305(data: Buffer, r: Buffer, s: Buffer): Buffer {
     sum = ((sum + block) * factor) % (2n ** 130n - 5n);
   }
   const tag = BigInt.asUintN(128, sum + numberOf(s));
-  return Buffer.from(tag.toString(16).padStart(32, '0'), 'hex').reverse();
+  return Uint8Array.fromHex(tag.toString(16).padStart(32, '0')).toReversed();
 }
 
 const partsOf = (key: Buffer) => ({

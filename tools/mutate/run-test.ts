@@ -2,21 +2,11 @@
 import { spawn } from 'node:child_process';
 import { addAbortListener, once } from 'node:events';
 import { mkdtempDisposableSync, readFileSync, writeFileSync } from 'node:fs';
-import { enableCompileCache } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { pathToFileURL } from 'node:url';
-
-/** As in CI. No test asks a registry or Let's Encrypt, or uses the developer's context. */
-const TEST_ENV = {
-  NODE_ENV: 'test',
-  SKEIN_TEST_LONG: '0',
-  DOCKER_SERVICE_PREFER_OFFLINE_IMAGE: '1',
-  SKEIN_DEFAULT_ACME: '0',
-  SKEIN_CONTEXT: 'default',
-  NODE_COMPILE_CACHE: enableCompileCache().directory,
-};
+import { TEST_ENV } from '../test-runner/run-files.ts';
 
 export type Run = { hasPassed: boolean; ms: number; records: ReadonlySet<string> };
 
@@ -33,7 +23,7 @@ export async function runTest(
   writeFileSync(join(directory.path, 'sources'), JSON.stringify(byUrl));
   writeFileSync(join(directory.path, 'records'), '');
   const hook = `${import.meta.resolve('./hook.ts')}?directory=${encodeURIComponent(directory.path)}`;
-  const env = { NODE_OPTIONS: `--import=${hook}`, TMPDIR: directory.path };
+  const env = { NODE_OPTIONS: `--import=${hook}`, TMPDIR: directory.path, SKEIN_TEST_LONG: '0' };
   const startMs = performance.now();
   const child = spawn(process.execPath, ['--test-reporter=tap', test], {
     env: { ...process.env, ...TEST_ENV, ...env },

@@ -11,7 +11,7 @@ import { failureNotice, type Results } from './results.ts';
 import { shareProcesses } from './shared-processes.ts';
 import { ROOT } from './stages.ts';
 
-const TEST_ENV = {
+export const TEST_ENV = {
   NODE_ENV: 'test',
   // Workers and commands do not ask a public registry about the tests' images.
   DOCKER_SERVICE_PREFER_OFFLINE_IMAGE: '1',

@@ -13,13 +13,16 @@ import { Ticker } from './ticker.ts';
 
 const nowMs = (): number => Date.now();
 
+async function dockerParts(data: TaskThreadData, index: number) {
+  if (data.executor.kind !== 'docker') return undefined;
+  const { openDocker } = await import('./open-docker.ts');
+  return openDocker(data, index);
+}
+
 export async function run(start: ThreadStart<TaskThreadData>): Promise<void> {
   nameThread('tasks');
   const { data, index } = start;
-  const docker =
-    data.executor.kind === 'docker'
-      ? (await import('./open-docker.ts')).openDocker(data, index)
-      : undefined;
+  const docker = await dockerParts(data, index);
   const ticker = new Ticker(nowMs);
   const clock = { agenda: ticker.agenda, nowMs };
   await serveAsync<ToTasks, FromTasks | LogMessage>(start, (lane) => {

@@ -62,6 +62,14 @@ test('[BAK141] "service start" starts a service and its dependencies, and no oth
   assert.deepEqual([...started], ['api:1', 'web:1']);
 });
 
+test('[BAK141] "service restart" starts a service and its dependencies, and no other', async () => {
+  const { shop, started } = await restored(true);
+  const serviceId = shop.nodes.service('shop_web')?.id ?? assert.fail();
+  await shop.nodes.during(shop.connect().operator.RestartService({ serviceId }));
+  await shop.settle();
+  assert.deepEqual([...started].toSorted(), ['api:1', 'web:1']);
+});
+
 test('[BAK141] an unchanged deploy starts its stack, and its plan says so', async () => {
   const { shop, started } = await restored(true);
   const notes: string[] = [];

@@ -233,7 +233,8 @@ test('[CHG25] "env rm" is consent also after a switch to stored variables that h
   await assert.rejects(deploy(stored), /loses OLD, .*skein env import/);
   await store('OLD=2');
   await deploy(stored);
-  await project.run('env:rm', ['--stack=switched', '--yes', 'OLD', 'FEATURE']);
+  for (const name of ['OLD', 'FEATURE'])
+    await project.run('env:rm', ['--stack=switched', '--yes', name]);
   await deploy(stored);
   const { env } = containerOf((await findService(cluster.control, 'switched_web')).spec);
   assert.deepEqual(env.toSorted(), ['F=off', 'KEEP=1']);

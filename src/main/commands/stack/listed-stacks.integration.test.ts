@@ -551,6 +551,10 @@ test("[MNG260] no mount, link, include or build gives a stack another's file", a
     for (const stack of ['shop', 'shop-pr-1'])
       await assert.rejects(diff(stack), /belongs to shop-staging\./);
   }
+  await compose('env_file: link');
+  await write('staging.yaml', 'services: {}');
+  assert.equal(await usersOf('link'), 'shop');
+  await write('staging.yaml', 'secrets: { key: { file: a.env } }');
   await compose('user: a');
   const options = { cluster: () => assert.fail(), fetch: 'needed' } as const;
   const flags = { profile: [], strict: false };

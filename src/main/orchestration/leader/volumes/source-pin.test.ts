@@ -59,6 +59,7 @@ import {
 } from '../../../../shared/wire/gen/volumes.ts';
 import { formerFiles } from '../../../workloads/volumes/node-data/former-files.ts';
 import { refuseIneffective } from '../../../workloads/volumes/stack-policies.ts';
+import { SOURCE_LABEL } from '../../../../shared/model/images/built.ts';
 import { taskPinOf } from './task-pin.ts';
 import { WaitingTasks } from './waiting-tasks.ts';
 import { Calls } from '../../dispatcher/testing/calls.ts';
@@ -596,6 +597,22 @@ test('[BIND18] the advice stops every service that mounts the database', async (
   await lab.changeFile((await lab.deploy(specOf('job', [], { file }))).id, { usesWal: true });
   const { found } = await missedFileChanges({ store: lab.cluster.store, nowMs: () => 0 }).read();
   assert.match(found[0]?.reason ?? '', /"skein service stop job web"/);
+});
+
+test('[CHG56] more replicas of a built worker are dangerous for a file that a routed service writes too', async () => {
+  await using lab = await open();
+  const { store } = lab.cluster;
+  const file = ['rw,state:./f', 'v1'] as const;
+  await lab.deploy(specOf('web', [], { file, labels: { 'com.skein.route.0': 'a.test:80' } }));
+  await lab.deploy(specOf('worker', [], { file, labels: { [SOURCE_LABEL]: 'build' } }));
+  const calls = new Calls('Consequences', [consequencesService({ store, reports: NO_REPORTS })]);
+  const { consequences } = await calls.ask('operator', 'ListConsequences', {
+    actions: [{ service: 'worker', verb: 'scale', replicas: 2 }],
+  });
+  assert.deepEqual(
+    consequences.filter(({ dangerous }) => dangerous).map(({ code }) => code),
+    ['second-writer'],
+  );
 });
 
 test('[BIND20] adding a writer in WAL mode is dangerous, and so is stopping one of several', async () => {

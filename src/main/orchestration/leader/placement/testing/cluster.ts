@@ -1,6 +1,7 @@
 /** A small cluster with a real store and the real placement engine, for tests of the controller. */
 import assert from 'node:assert/strict';
 import { inThisThread } from '../../../../base/threads/testing/in-this-thread.ts';
+import { abortable } from '../../../../../shared/kit/abortable.ts';
 import type { Env } from '../../../../../shared/kit/env.ts';
 import { Random } from '../../../../../shared/kit/random.ts';
 import { Node, Service, type Task } from '../../../../../shared/wire/gen/objects.ts';
@@ -18,6 +19,9 @@ import type { Controller, Leading } from '../../../../cluster/store/controller.t
 import type { VolumeInventory } from '../../../../workloads/volumes/inventory.ts';
 import { Term } from '../../testing/term.ts';
 import { Placement } from '../placement.ts';
+
+/** A state that never comes fails its test, instead of stopping the whole run. */
+const GIVE_UP_MS = 120_000;
 
 export class PlacementCluster implements AsyncDisposable {
   readonly store;
@@ -158,8 +162,7 @@ export class PlacementCluster implements AsyncDisposable {
     const stop = this.store.watch(() => {
       if (this.store.view(isSo)) so.resolve();
     });
-    await so.promise;
-    stop();
+    await abortable(so.promise, AbortSignal.timeout(GIVE_UP_MS)).finally(stop);
   }
 
   async assigned(ids: readonly string[]): Promise<void> {
