@@ -14,7 +14,7 @@ const COMPONENT = /^(?:src\/\w+\/[\w-]+|test)(?=\/)/;
 
 /** Other files would disturb one that measures the whole process, or replaces its clock or other globals. */
 const NEEDS_OWN_PROCESS =
-  /\bprocess\.(?:getActiveResourcesInfo|memoryUsage)\b|\bmock\.\w+\((?:globalThis|performance|process|Abort)/;
+  /\bprocess\.(?:getActiveResourcesInfo|memoryUsage)\b|\bisKeptAlive\b|\bmock\.\w+\((?:globalThis|performance|process|Abort)/;
 
 const SUFFIX = '.shared.mjs';
 
@@ -32,15 +32,17 @@ function groupOf(file: string): string {
 }
 
 /**
- * Each file starts with the process's original variables. The compile cache is written after each file, because Node
+ * Each file starts with the process's original variables and directory. The compile cache is written after each file, because Node
  * would wait for the exit, and the other processes would meanwhile strip the same modules of their types.
  */
 const PREAMBLE = `import { flushCompileCache } from 'node:module';
 import { test } from 'node:test';
 const variables = { ...process.env };
+const directory = process.cwd();
 function tidy() {
   for (const name of Object.keys(process.env)) if (!(name in variables)) delete process.env[name];
   Object.assign(process.env, variables);
+  process.chdir(directory);
   flushCompileCache();
 }
 `;
