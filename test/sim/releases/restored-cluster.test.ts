@@ -1,7 +1,10 @@
 /** A restored cluster's services, on a node from the backup (n1) and on a new one (n2). */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { heldServicesOf } from '../../../src/main/workloads/volumes/backups/held-services.ts';
+import {
+  heldServiceIds,
+  heldServicesOf,
+} from '../../../src/main/workloads/volumes/backups/held-services.ts';
 import { holdBackups, resumeBackups } from '../../../src/main/workloads/volumes/backups/hold.ts';
 import { DEFAULTS_LABEL } from '../../../src/shared/model/compose-defaults.ts';
 import { withContainer } from '../../../src/shared/spec/edit.ts';
@@ -48,6 +51,7 @@ test('[BAK140] no replica, global task or scheduled run starts on a new node bef
   assert.deepEqual([...started], []);
   const errors = shop.nodes.wanted('shop_billing').map(({ status }) => status.err);
   assert.match(errors.join(), /skein backup resume.*skein service start shop_billing/);
+  assert.match(shop.nodes.wanted('shop_report')[0]?.status.err ?? '', /skein service restart /);
   await shop.nodes.write((tx) => resumeBackups(tx, shop.world.env(shop.nodes.stage.nowMs)));
   await shop.settle();
   assert.deepEqual([...started].toSorted(), ALL);
@@ -108,4 +112,15 @@ test('[BAK142] an update leaves a held service on its node from the backup', asy
   await shop.nodes.during(shop.connect().control.UpdateService(request));
   await shop.settle();
   assert.deepEqual([shop.running.includes('billing:2'), [...started]], [true, []]);
+});
+
+test('[BAK140] a rollback that the leader finishes by itself ends no hold', async () => {
+  const shop = await Shop.open();
+  await shop.deploy({ web: web('1'), api: api('crash') }, { atomic: true, isDetached: true });
+  await shop.nodes.write((tx) => holdBackups(tx, 'hold', heldServicesOf(tx)));
+  assert.equal(shop.history.length, 2);
+  await shop.settle();
+  const held = shop.nodes.stage.store.view(heldServiceIds);
+  assert.equal(shop.history.length, 3);
+  assert.ok(held.includes(shop.nodes.service('shop_web')?.id ?? ''));
 });

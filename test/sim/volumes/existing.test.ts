@@ -10,6 +10,8 @@ import { setMode } from '../../../src/main/workloads/volumes/operations.ts';
 import { splitOf } from '../../../src/main/workloads/volumes/split.ts';
 import { updatePolicy, volumeRecords } from '../../../src/main/workloads/volumes/stored.ts';
 import { FACTS } from '../../../src/shared/model/nodes/facts.ts';
+import { GROUP_CONSTRAINTS_LABEL } from '../../../src/shared/model/data/data-groups.ts';
+import { MODE_LABEL } from '../../../src/shared/model/data/volumes.ts';
 import { CreateRunRequest } from '../../../src/shared/wire/gen/runs.ts';
 import { NodeSpecAvailability } from '../../../src/shared/wire/gen/specs.ts';
 import { DIRECTORY_ORIGIN_LABEL } from '../../../src/shared/model/data/sent-archives.ts';
@@ -213,6 +215,30 @@ test('[VOL19] a plan asks which of several volumes with files is right', async (
   assert.equal(question(COMPOSE, { stack: 'other' }), '');
   for (const mode of [VolumeMode.PER_NODE, VolumeMode.LOOSE])
     assert.equal(question(COMPOSE, { deploy: { modes: [{ name: 'data', mode }] } }), '');
+  const loose = { ...COMPOSE, labels: { [MODE_LABEL]: 'loose' } };
+  assert.equal(question(loose), '');
+  const modes = [{ name: 'data', mode: VolumeMode.FOLLOW }];
+  assert.equal(question(loose, { deploy: { modes } }), question(COMPOSE));
+  const specs = [specOf('db', COMPOSE), specOf('worker', COMPOSE)];
+  assert.equal(question(COMPOSE, { specs }), question(COMPOSE), 'once for each volume');
+  const group = { ...COMPOSE.serviceLabels, ...GROUP, [GROUP_CONSTRAINTS_LABEL]: 'node.id!=n3' };
+  assert.equal(question({ serviceLabels: group }), '');
+  for (const { volumes } of lab.engines) volumes.set('shop_db', FILES).set('nfs', FILES);
+  lab.runner('n1').engine.volumes.set('nfs', SHARE);
+  await lab.pass(2);
+  const isAskedIn = (stack: string) =>
+    question({ ...COMPOSE, volume: 'shop_db' }, { stack }) !== '';
+  assert.deepEqual(['shop', 'sho'].map(isAskedIn), [true, false]);
+  assert.equal(question({ ...COMPOSE, volume: 'nfs' }), '');
+  for (const [stored, isNew] of [
+    [READER, true],
+    [{ replicas: 0 }, true],
+    [{}, false],
+  ] as const) {
+    await lab.deploy('db', { ...COMPOSE, constraints: ['node.id==none'], ...stored });
+    assert.equal(question(COMPOSE) !== '', isNew, JSON.stringify(stored));
+  }
+  await lab.remove('db');
   const sent = { ...COMPOSE, labels: { [DIRECTORY_ORIGIN_LABEL]: '0:0:755' } };
   assert.notEqual(question(sent), '');
   await lab.start('reader', { ...sent, ...READER, replicas: 0 });

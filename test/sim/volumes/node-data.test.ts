@@ -12,6 +12,7 @@ import {
 import { believeMounts } from '../../../src/main/workloads/volumes/node-data/reports.ts';
 import { realEnv } from '../../../src/main/env.ts';
 import { DEFAULTS_LABEL } from '../../../src/shared/model/compose-defaults.ts';
+import { DATA_LABEL, FILES_LABEL, SHARED } from '../../../src/shared/model/data/data-sharing.ts';
 import { startedSpec, stoppedSpec } from '../../../src/shared/model/stopped.ts';
 import { withNeeds } from '../../../src/shared/model/depends-on.ts';
 import { BIND_LABEL, VOLUMES_FROM_LABEL } from '../../../src/shared/model/data/node-data.ts';
@@ -35,7 +36,7 @@ import { VolumeCluster } from './cluster.ts';
 import { whyTiedDown } from '../../../src/main/workloads/volumes/moves/bind-ties.ts';
 import { leftFiles } from '../../../src/main/workloads/volumes/moves/left-files.ts';
 import { volumeRecords } from '../../../src/main/workloads/volumes/stored.ts';
-import { mountLabelKey } from '../../../src/shared/model/data/mount-labels.ts';
+import { keptVersionsOf, mountLabelKey } from '../../../src/shared/model/data/mount-labels.ts';
 import { FACTS } from '../../../src/shared/model/nodes/facts.ts';
 import { PlannedChange } from '../../../src/shared/wire/gen/consequences.ts';
 import { VolumeRecordState } from '../../../src/shared/wire/gen/volume_records.ts';
@@ -470,6 +471,23 @@ test('[BIND30] a task waits if its volume has come to another node than its stat
   await crash();
   assert.deepEqual(where(), []);
   assert.match(errorOf(), /file \.\/acme\.json, which is on node .*other data .* is elsewhere/);
+});
+
+test('[BIND30] a service whose volume is on another node keeps running when it begins to share a file, unless that is a state file or it has not run there', async () => {
+  const labels = { [DATA_LABEL]: SHARED, [FILES_LABEL]: 'true' };
+  for (const [file, name, runs] of [
+    ['rw:./a.conf', 'web', true],
+    ['rw:./a.conf', 'new', false],
+    ['rw,state:./app.db', 'web', false],
+  ] as const) {
+    const { cluster, deploy, running, other } = await withChangedFile({ mounts: [], file, labels });
+    await deploy('web', { mounts: [DATA], labels, constraints: [`node.id==${other}`] });
+    await deploy(name, { mounts: [DATA], labels, file });
+    const hasFile =
+      cluster.runsOn(name).length > 0 &&
+      keptVersionsOf(running(name).container.task.spec).length > 0;
+    assert.equal(hasFile, runs, `${name} ${file}`);
+  }
 });
 
 test('[BIND15] a drain is refused for a state file that nodes cannot copy, and warns of another changed file', async () => {

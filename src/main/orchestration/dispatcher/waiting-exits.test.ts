@@ -12,12 +12,17 @@ import {
 } from '../../../shared/model/services/default-restart.ts';
 import { successionLabels } from '../../../shared/model/services/succession.ts';
 import { stoppedSpec } from '../../../shared/model/stopped.ts';
+import { JOIN_LABEL } from '../../../shared/model/tasks/host-access.ts';
 import { EXITED_WAITING_LABEL } from '../../../shared/model/tasks/task-cause.ts';
 import { timestampOf } from '../../../shared/model/time.ts';
 import { DOCKER_LABEL } from '../../../shared/stack/labels.ts';
-import { Service, Task } from '../../../shared/wire/gen/objects.ts';
+import { Node, Service, Task } from '../../../shared/wire/gen/objects.ts';
 import { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
-import { RestartPolicyRestartCondition, TaskState } from '../../../shared/wire/gen/types.ts';
+import {
+  NodeStatusState,
+  RestartPolicyRestartCondition,
+  TaskState,
+} from '../../../shared/wire/gen/types.ts';
 import type { Init } from '../../../shared/wire/runtime.ts';
 import { Bench } from './testing/bench.ts';
 
@@ -110,21 +115,31 @@ type Failure = {
   /** The label of the service's current spec. */
   readonly restart?: string;
   readonly isOlderThanSession?: boolean;
+  readonly condition?: RestartPolicyRestartCondition;
+  readonly isOnSkeinWorker?: boolean;
   /** A service that the task's own depends on, unless `isNeeded` is false. */
   readonly db?: { spec?: Init<ServiceSpec>; task?: Init<Task>; isNeeded?: boolean };
 };
 
-/** Of a task on a Docker Engine node. */
+/** By default, of a task on a Docker Engine node. Node `down` is down. */
 async function isFinal(failure: Failure): Promise<boolean> {
-  const { restart = TRIED_ONCE, db } = failure;
+  const {
+    restart = TRIED_ONCE,
+    condition = RestartPolicyRestartCondition.ON_FAILURE,
+    db,
+  } = failure;
   await using bench = await Bench.open();
   const labels = { ...LABELS, ...(db?.isNeeded !== false && needs('db')) };
   const annotationsWith = (value: string) => ({
     name: 'worker',
     labels: { ...labels, [RESTART_DEFAULT_LABEL]: value },
   });
-  const task = { restart: { condition: RestartPolicyRestartCondition.ON_FAILURE } };
-  const engine = { engineVersion: '28.0.0', plugins: [{ type: FACTS.runtime, name: 'docker' }] };
+  const task = { restart: { condition } };
+  const engine = {
+    engineVersion: '28.0.0',
+    ...(failure.isOnSkeinWorker && { labels: { [JOIN_LABEL]: 'true' } }),
+    plugins: [{ type: FACTS.runtime, name: 'docker' }],
+  };
   const register = () =>
     bench.calls.open('n1', 'Session', { description: { hostname: 'n1', engine } }).next();
   let { sessionId } = await register();
@@ -132,6 +147,7 @@ async function isFinal(failure: Failure): Promise<boolean> {
     const spec = { annotations: annotationsWith(restart), task };
     tx.services.create(Service.create({ id: 'worker', spec }));
     if (db === undefined) return;
+    tx.nodes.create(Node.create({ id: 'down', status: { state: NodeStatusState.DOWN } }));
     const annotations = { name: 'db', labels: { ...LABELS, ...db.spec?.annotations?.labels } };
     tx.services.create(Service.create({ id: 'db', spec: { ...db.spec, annotations } }));
     if (db.task) tx.tasks.create(Task.create({ id: 'd', serviceId: 'db', ...db.task }));
@@ -150,25 +166,32 @@ async function isFinal(failure: Failure): Promise<boolean> {
 
 test('[MNG200] a failure is not final if the task may be a server, or its Docker Engine may have restarted', async () => {
   assert.equal(await isFinal({}), true);
+  assert.equal(await isFinal({ isOlderThanSession: true, isOnSkeinWorker: true }), true);
   const failures: Failure[] = [
     { task: { annotations: { labels: { [LISTENED_LABEL]: 'true' } } } },
     { task: { annotations: { labels: SUCCESSION } } },
     { task: { serviceAnnotations: { labels: { [RESTART_DEFAULT_LABEL]: 'true' } } } },
     { restart: 'true' },
+    { condition: RestartPolicyRestartCondition.ANY },
+    {
+      db: { task: { serviceId: 'worker', annotations: { labels: { [LISTENED_LABEL]: 'true' } } } },
+    },
     { isOlderThanSession: true },
   ];
   for (const each of failures) assert.equal(await isFinal(each), false, JSON.stringify(each));
 });
 
 test('[MNG200] a failure is not final while a dependency is away and will return', async () => {
-  const taskIn = (state: TaskState, desiredState: TaskState = RUNNING) => ({
-    task: { desiredState, status: { state } },
+  const taskIn = (state: TaskState, desiredState: TaskState = RUNNING, nodeId = '') => ({
+    task: { nodeId, desiredState, status: { state } },
   });
   const stopped = stoppedSpec(ServiceSpec.create({ mode: { case: 'global', value: {} } }));
   const cases: [NonNullable<Failure['db']>, boolean][] = [
     [taskIn(STARTING), false],
     [taskIn(FAILED), false],
     [taskIn(RUNNING, SHUTDOWN), false],
+    [taskIn(RUNNING, RUNNING, 'down'), false],
+    [taskIn(RUNNING, SHUTDOWN, 'down'), true],
     [{ spec: stopped }, false],
     [taskIn(RUNNING), true],
     [taskIn(COMPLETE), true],

@@ -3,8 +3,10 @@ import { test } from 'node:test';
 import { STACK_LABEL } from '../../../shared/model/stack-names.ts';
 import { CPU_SHARES_LABEL } from '../../../shared/model/tasks/cpu-shares.ts';
 import { isPreviewTask } from '../../../shared/model/tasks/preview-tasks.ts';
+import { Task } from '../../../shared/wire/gen/objects.ts';
 import { PreviewRecord } from '../../../shared/wire/gen/previews.ts';
 import { Bench } from '../../orchestration/dispatcher/testing/bench.ts';
+import { withPreviewLimits } from './assigned-task.ts';
 import { PREVIEWS } from './stored.ts';
 
 test("[PRV27] a node gets a preview's task with the lowest CPU weight and a limit on processes", async () => {
@@ -37,5 +39,17 @@ test("[PRV27] a node gets a preview's task with the lowest CPU weight and a limi
     unlimited: [true, '2', 2048],
     limited: [true, '2', 5000],
     ordinary: [false, '1024', 0],
+  });
+  const own = { labels: { other: 'label' } };
+  const changed = {
+    annotations: own,
+    spec: { runtime: { case: 'container', value: own } },
+  } as const;
+  bench.store.view((view) => {
+    for (const id of ['limited', 'ordinary'])
+      assert.partialDeepStrictEqual(
+        withPreviewLimits(view, view.tasks.get(id)!, Task.create(changed)),
+        changed,
+      );
   });
 });

@@ -20,7 +20,11 @@ test('[PRB11] [PL82] a node announces each change of level once, and keeps the s
     spaceOf,
   });
   const announced: string[] = [];
-  using _ = await disks.watch(() => announced.push(disks.plugins[0]?.name ?? 'fine'));
+  const readings: string[] = [];
+  using _ = await disks.watch(
+    () => announced.push(disks.plugins[0]?.name ?? 'fine'),
+    ([plugin]) => readings.push(plugin?.name ?? 'fine'),
+  );
   const after = async (change: Partial<typeof space>): Promise<string[]> => {
     Object.assign(space, change);
     t.mock.timers.tick(10_000);
@@ -30,6 +34,7 @@ test('[PRB11] [PL82] a node announces each change of level once, and keeps the s
   assert.deepEqual(await after({ bavail: 0, bfree: 5000 }), ['state low'], 'root has 5 GB left');
   assert.deepEqual(await after({ bfree: 60 }), ['state full']);
   assert.deepEqual(await after({ bfree: 100 }), []);
+  assert.deepEqual(readings, ['fine', 'state low', 'state full', 'state full']);
   assert.deepEqual(await after({ bavail: 11e4, bfree: 11e4 }), ['state low']);
   assert.equal(disks.low[0]?.sinceMs, 10_000);
   assert.deepEqual(await after({ bavail: 13e4, bfree: 13e4 }), ['fine']);

@@ -115,6 +115,8 @@ test('stored variables', async (t) => {
     using client = connect(await socketOf('admin-shop'));
     const variables = [{ name: 'OTHER', value: SECRET, author: 'someone' }];
     await client.variables.SetVariables({ stack: 'shop', variables, author: 'someone' });
+    // NEW was stored and removed twice.
+    assert.deepEqual((await client.variables.GetVariables({ stack: 'shop' })).removed, ['NEW']);
     const { stdout: list } = await project.run('env:ls', ['--stack', 'shop']);
     assert.match(list, /^KEY .* ago +\S+@\S+\nOTHER .* ago +token admin-shop$/m);
     const { stdout: events } = await project.run('events', ['--stack', 'shop']);

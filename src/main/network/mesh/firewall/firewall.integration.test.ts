@@ -179,7 +179,11 @@ test(
 const FORWARD_CHAINS = [
   ['inet firewalld', 'filter_FORWARD', 'reject'],
   ['inet skein_a', 'forward', 'drop'],
-  ['inet office', 'own', 'iifname "wan" oifname "br-*" ip saddr != 192.0.2.2 counter drop'],
+  [
+    'inet office',
+    'own',
+    'iifname "wan" oifname "br-*" ip saddr != 192.0.2.2 meta l4proto tcp ct original proto-dst != @open counter drop',
+  ],
   ['ip docker-bridges', 'filter-FORWARD', 'oifname "docker0" drop'],
 ].map(
   ([table, chain, rule]) =>
@@ -196,9 +200,11 @@ test(
     import { Node, Service } from '../../../../shared/wire/gen/objects.ts';
     sh('mount -t tmpfs none /run; ip netns add client; ip link add wan up type veth peer eth0 netns client');
     sh('ip address add 192.0.2.1/24 dev wan; ip -n client link set eth0 up; ip -n client address add 192.0.2.9/24 dev eth0');
-    sh('iptables-nft -P FORWARD DROP; iptables-nft -A INPUT -i lo -j ACCEPT');
+    sh('iptables-nft -P FORWARD DROP; iptables-nft -t mangle -P FORWARD DROP; iptables-nft -A INPUT -i lo -j ACCEPT');
+    sh('cat | nft -f -', 'table inet office { set open { type inet_service; elements = { 8083 }; }; }');
+    sh('cat | nft -f -', 'table inet firewalld { chain filter_INPUT { type filter hook input priority 0; }; }');
     const tables = ${JSON.stringify(FORWARD_CHAINS)};
-    const ports = [8081, 8082].map((publishedPort) => ({ publishedPort, targetPort: 80 }));
+    const ports = [8081, 8082, 8083].map((publishedPort) => ({ publishedPort, targetPort: 80 }));
     const { spec } = Service.create({ spec: { endpoint: { ports } } });
     const exposures = async () => {
       const filters = (await readNftables()).map((filter) => ({ ...filter, uplinks: ['wan'] }));

@@ -11,11 +11,15 @@ import {
 import { DATA_LABEL, FILES_LABEL, SHARED } from '../../../../shared/model/data/data-sharing.ts';
 import { mountsOf } from '../../../../shared/model/tasks/docker-socket.ts';
 import type { PathState } from '../../../../shared/model/data/host-paths.ts';
-import { mountLabelKey } from '../../../../shared/model/data/mount-labels.ts';
+import {
+  IGNORED_LABEL,
+  keptVersionsOf,
+  mountLabelKey,
+} from '../../../../shared/model/data/mount-labels.ts';
 import { BIND_LABEL } from '../../../../shared/model/data/node-data.ts';
 import { FACTS } from '../../../../shared/model/nodes/facts.ts';
 import { NODE_MESSAGE } from '../../../../shared/model/nodes/node-status.ts';
-import { timestampOf } from '../../../../shared/model/time.ts';
+import { millisOf, timestampOf } from '../../../../shared/model/time.ts';
 import { PlannedChange } from '../../../../shared/wire/gen/consequences.ts';
 import { type ChangedFile, ReportMountsRequest } from '../../../../shared/wire/gen/mounts.ts';
 import { NodeSpecAvailability, ServiceSpec } from '../../../../shared/wire/gen/specs.ts';
@@ -47,12 +51,16 @@ import {
   VolumeSnapshot,
 } from '../../../../shared/wire/gen/volume_records.ts';
 import { until } from '../../../../../test/support/until.ts';
-import { RestoreBackupRequest } from '../../../../shared/wire/gen/backups.ts';
+import { RestoreBackupRequest, StoredBackupTarget } from '../../../../shared/wire/gen/backups.ts';
 import { beginPlanned } from '../../../workloads/volumes/backups/restore.ts';
 import { bindingsOf, claimantOf, writtenNamesOf } from '../../../workloads/volumes/bindings.ts';
 import { listVolumes, reportedStatus } from '../../../workloads/volumes/listing.ts';
 import { filePathOf } from '../../../workloads/volumes/node-data/file-volumes.ts';
-import { updatePolicy, volumeRecords } from '../../../workloads/volumes/stored.ts';
+import {
+  declaredSettingsOf,
+  updatePolicy,
+  volumeRecords,
+} from '../../../workloads/volumes/stored.ts';
 import {
   NamedVolumeStatus,
   SetVolumeSettingsRequest,
@@ -65,6 +73,15 @@ import { WaitingTasks } from './waiting-tasks.ts';
 import { Calls } from '../../dispatcher/testing/calls.ts';
 import { consequencesService } from '../../../workloads/volumes/consequences.ts';
 import { NO_REPORTS } from '../../../workloads/volumes/moves/job-board.ts';
+import { Secret } from '../../../../shared/wire/gen/objects.ts';
+import { PreviewRecord } from '../../../../shared/wire/gen/previews.ts';
+import { Channel } from '../../../cluster/rpc/client.ts';
+import { PREVIEWS } from '../../../workloads/previews/stored.ts';
+import { putTarget } from '../../../workloads/volumes/backups/stored.ts';
+import { benchTerm } from '../../../workloads/volumes/backups/testing/term.ts';
+import { prepareCall } from '../../../workloads/volumes/backups/volume-backup.ts';
+import { staysWith } from '../../../workloads/volumes/node-data/file-copies.ts';
+import { StartGate } from './start-gate.ts';
 
 type Options = {
   readonly replicas?: number | 'global';
@@ -430,18 +447,28 @@ test('[BIND30] the tasks of a state file share a node, and wait for it once they
   assert.match((await lab.deploy(specOf('proxy', [], { file, labels }))).outcome, /^[abc]$/);
 });
 
-for (const node of ['a', 'b', 'c']) {
-  const file = ['rw,state:./app.db', 'v1'] as const;
-  const group = { [DATA_LABEL]: SHARED, [GROUP_LABEL]: 'first' };
+for (const [node, kind] of [
+  ['a', 'state'],
+  ['b', 'state'],
+  ['c', 'state'],
+  ['b', 'shared'],
+  ['c', 'shared'],
+]) {
+  const file = [kind === 'state' ? 'rw,state:./app.db' : 'rw:./users.json', 'v1'] as const;
+  const group = {
+    [DATA_LABEL]: SHARED,
+    [GROUP_LABEL]: 'first',
+    ...(kind === 'shared' && { [FILES_LABEL]: 'true' }),
+  };
   const constraint = `node.hostname==${node}`;
 
-  test(`[DATA4] a state file starts on node ${node}, which a later service needs`, async () => {
+  test(`[DATA4] a ${kind} file starts on node ${node}, which a later service needs`, async () => {
     await using lab = await open();
     const labels = { ...group, [GROUP_CONSTRAINTS_LABEL]: constraint };
     assert.equal((await lab.deploy(specOf('first', [], { file, labels }))).outcome, node);
   });
 
-  test(`[DATA4] a group joins its unchanged state file on node ${node}`, async () => {
+  test(`[DATA4] a group joins its unchanged ${kind} file on node ${node}`, async () => {
     await using lab = await open();
     await lab.deploy(specOf('first', [], { file, labels: group, constraints: [constraint] }));
     const other = await lab.deploy(specOf('other', ['/srv/new'], { labels: group }));
@@ -449,7 +476,7 @@ for (const node of ['a', 'b', 'c']) {
     assert.equal((await lab.deploy(specOf('web', [], { file, labels: group }))).outcome, node);
   });
 
-  test(`[BIND12] a task follows a completed one to node ${node} before its write is reported`, async () => {
+  test(`[BIND12] a task with a ${kind} file follows a completed one to node ${node} before its write is reported`, async () => {
     await using lab = await open();
     const job = await lab.deploy(
       specOf('first', [], { file, labels: group, constraints: [constraint] }),
@@ -579,6 +606,165 @@ test('[BIND42] [BIND43] [BIND44] a written file gets a volume for its backups, a
     store.view((view) => [...formerFiles(view, change)]),
     [],
   );
+});
+
+test("[BIND42] [PRV20] each file's backup gets its own path once it is written and its tasks are together, except in a preview", async () => {
+  await using lab = await open();
+  const { store } = lab.cluster;
+  const settings = VolumeSettings.create({ backup: { to: 'vault' } });
+  const target = StoredBackupTarget.create({ target: { name: 'vault' } });
+  await store.update((tx) => {
+    putTarget(tx, { ...target, secretId: 's' });
+    PREVIEWS.create(tx, 'p', PreviewRecord.create({ stack: 'pr' }));
+    for (const stack of ['shop', 'pr'])
+      updatePolicy(tx, stackPolicyName(stack), { settings }, realEnv.newId);
+  });
+  const write = async (name: string, nodeIds: readonly string[], labels = {}) => {
+    await lab.define(
+      specOf(name, [], { file: [`rw:./${name}`, name], labels: { ...SHARING, ...labels } }),
+    );
+    const ids = await Array.fromAsync(nodeIds, (nodeId) =>
+      lab.cluster.tasks(name, 1, { nodeId, status: { state: TaskState.RUNNING } }),
+    );
+    await lab.cluster.turn();
+    await lab.changeFile(ids.flat()[0]!, { path: `/state/${name}` });
+    await lab.cluster.turn();
+  };
+  using unused = new Channel({ to: 'socket', path: '/unused' });
+  const term = { ...benchTerm(), store, client: () => unused.service('NodeBackups') };
+  const backedUp = () =>
+    Array.fromAsync(
+      store.head((view) => volumeRecords.all(view)),
+      async ({ id, value: record }) => {
+        const member = { id, record, backup: settings.backup! };
+        const { request } = await prepareCall(term, [member], { isScheduled: true, pauseId: 'p' });
+        const users = record.users.map(({ service, slot }) => `${service}.${slot}`).join();
+        return `${users} ${record.home?.nodeId} ${request.volumes[0]?.filePath}`;
+      },
+    ).then((lines) => lines.toSorted());
+  await write('preview', ['a'], { [STACK_LABEL]: 'pr' });
+  await write('split', ['a', 'b']);
+  await write('unpinned', ['b'], { [BIND_LABEL]: 'unpinned' });
+  await write('web', ['b']);
+  assert.deepEqual(await backedUp(), ['web.1 b /state/web']);
+  await lab.define(
+    specOf('unpinned', [], { file: ['rw:./unpinned', 'unpinned'], labels: SHARING }),
+  );
+  await lab.cluster.turn();
+  assert.deepEqual(await backedUp(), ['unpinned.1 b /state/unpinned', 'web.1 b /state/web']);
+  const reader = await lab.deploy(
+    specOf('reader', [], { file: ['ro:./web', 'web'], labels: SHARING }),
+  );
+  store.view((view) => {
+    assert.deepEqual(writtenNamesOf(view, view.tasks.get(reader.id)!), []);
+    const { value } = volumeRecords.all(view)[0]!;
+    assert.equal(filePathOf(view, { ...value, home: { ...value.home!, nodeId: 'a' } }), '');
+    assert.equal(declaredSettingsOf(view, { ...value, name: 'pr_data', stack: 'pr' }), undefined);
+  });
+});
+
+/** A task for each service that mounts the file, what has happened besides, and the wait of a further task on node y. */
+const FILE_WAITS = [
+  [['running on x'], [], 'none'],
+  [['running on x'], ['written'], 'misplaced'],
+  [['running on x'], ['drained'], 'none'],
+  [['running on x'], ['written', 'drained'], 'end'],
+  [['stopping on x'], [], 'end'],
+  [['stopping on x'], ['down'], 'none'],
+  [['stopping on x'], ['unpinned'], 'none'],
+  [['stopping reader on x'], [], 'none'],
+  [['ended on x'], [], 'report'],
+  [['ended on y'], [], 'none'],
+  [['ended on x'], ['written'], 'copy'],
+  [['ended on x', 'running on x'], ['written'], 'misplaced'],
+  [['ended on x', 'stopping on x', 'ended on x'], [], 'end'],
+] as const satisfies readonly (readonly [string[], string[], string])[];
+
+test('[BIND40] [BIND46] [BIND47] a task starts only when it has the last writes of those that share its file', async () => {
+  const { READY, RUNNING, SHUTDOWN } = TaskState;
+  for (const [others, events, expected] of FILE_WAITS) {
+    await using lab = await open();
+    const { cluster } = lab;
+    const has = (event: string): boolean => events.some((each) => each === event);
+    const engine = { plugins: [{ type: FACTS.mounts, name: 'file-copies' }] };
+    const availability = NodeSpecAvailability[has('drained') ? 'DRAIN' : 'ACTIVE'];
+    await cluster.node('x', { description: { engine }, spec: { availability } });
+    await cluster.node('y', { description: { engine } });
+    for (const [at, other] of others.entries()) {
+      const file = [other.includes('reader') ? 'ro:./users.json' : USERS.file[0], 'v1'] as const;
+      const hasEnded = other.startsWith('ended');
+      const [id = ''] = await cluster.tasks(
+        await lab.define(specOf(`s${at}`, [], { ...USERS, file })),
+        1,
+        {
+          nodeId: other.slice(-1),
+          desiredState: other.startsWith('running') ? RUNNING : SHUTDOWN,
+          status: { state: hasEnded ? TaskState.COMPLETE : RUNNING, appliedAt: timestampOf(5000) },
+        },
+      );
+      if (!has('written') || at > 0) continue;
+      await lab.changeFile(id);
+      const [copy] = cluster.store.view((view) => mountsRecordOf(view, 's0')!.changedFiles);
+      assert.equal(millisOf(copy?.since) === 5000, hasEnded);
+    }
+    if (has('down')) await lab.down('x');
+    const labels = { ...SHARING, ...(has('unpinned') && { [BIND_LABEL]: 'unpinned' }) };
+    await lab.define(specOf('web', [], { ...USERS, labels }));
+    const [id = ''] = await cluster.tasks('web', 1, {
+      nodeId: 'y',
+      desiredState: READY,
+      status: { state: READY },
+    });
+    const wait = cluster.store.view((view) =>
+      new StartGate(cluster.store)
+        .ofSlot(view, view.services.get('web')!, 1, () => 'key')
+        .waitOf(view.tasks.get(id)!, undefined),
+    );
+    const found = {
+      none: wait === undefined,
+      misplaced: wait?.isMisplaced,
+      copy: wait?.text.includes('is being copied'),
+      end: wait?.untilMs === Infinity,
+      report: (wait?.untilMs ?? 0) > 5000,
+    };
+    assert.equal(
+      Object.entries(found).find(([, isSo]) => isSo)?.[0],
+      expected,
+      [...others, ...events].join(),
+    );
+  }
+});
+
+test('[BIND31] a file of version 0.8 ties only a single pinned replica, and only if Git ignores it', async () => {
+  await using lab = await open();
+  const { store } = lab.cluster;
+  const spec = { annotations: { name: 'v1', labels: { [IGNORED_LABEL]: 'true' } } };
+  await store.update((tx) => tx.secrets.create(Secret.create({ id: 'v1', spec })));
+  const cases: Options[] = [
+    {},
+    { replicas: 2 },
+    { labels: { [BIND_LABEL]: 'unpinned' } },
+    { file: ['rw:./f', 'tracked'] },
+  ];
+  const ties = cases
+    .map((options) => specOf('web', [], { file: ['rw:./f', 'v1'], ...options }))
+    .map((each) => store.view((view) => staysWith(view, each, keptVersionsOf(each.task)[0]!)));
+  assert.deepEqual(ties, [true, false, false, false]);
+});
+
+test("[CHG57] the loss of a preview's written file is only a warning, but a plan gets the danger for its undo", async () => {
+  await using lab = await open();
+  const { store } = lab.cluster;
+  await lab.changeFile((await lab.deploy(specOf('web', [], USERS))).id);
+  const calls = new Calls('Consequences', [consequencesService({ store, reports: NO_REPORTS })]);
+  const specs = [specOf('web', [], { labels: SHARING })];
+  const dangers = async (change: object) =>
+    (await calls.ask('operator', 'ListConsequences', { specs, ...change })).consequences.map(
+      ({ dangerous }) => dangerous,
+    );
+  assert.deepEqual(await dangers({}), [true]);
+  await store.update((tx) => PREVIEWS.create(tx, 'p', PreviewRecord.create({ stack: 'shop' })));
+  assert.deepEqual([await dangers({}), await dangers({ deploy: {} })], [[false], [true]]);
 });
 
 test('[BIND30] a task that waits for a silent node says that its file may still change', async () => {

@@ -156,7 +156,7 @@ test('a target with the backups of another cluster', needsRestic, async (t) => {
   });
 
   await t.test(
-    "[BAK76] a deployer's backup saves the state only to a target without one",
+    "[BAK76] [BAK23] a deployer's backup saves the state only to a target without one, and ignores a damaged one",
     async () => {
       await create('fresh');
       const backup = VolumeBackupSettings.create({ to: 'fresh' });
@@ -165,6 +165,8 @@ test('a target with the backups of another cluster', needsRestic, async (t) => {
         assert.equal(await new ClusterState(term).save([member], 'if absent', signal), undefined);
         assert.equal((await readdir(at('fresh/cluster/snapshots'))).length, 1);
       }
+      await writeFile(at('fresh/cluster/snapshots', 'a'.repeat(64)), 'damaged'.repeat(30));
+      assert.equal(await new ClusterState(term).save([member], 'if absent', signal), undefined);
       await term.store.update((tx) => removeTarget(tx, { name: 'fresh', force: true }));
     },
   );
