@@ -293,6 +293,8 @@ describe('the check of a change', () => {
     );
     assert.deepEqual(specOf('web').mode?.value, { replicas: 1n });
     await run('service:scale', ['-d', '--yes', 'db=0']);
+    const replacing = ['-d', '--replicas=1', `--mount-add=${mountOf('other', '/data')}`, 'db'];
+    await assert.rejects(run('service:update', replacing), /dangerous/);
     await run('service:scale', ['-d', 'db=2']);
     assert.match((await run('service:rm', ['db'])).stderr, /deletes that data/);
   });
@@ -305,6 +307,8 @@ describe('the check of a change', () => {
       [{ web }, false, true],
       [{}, true, true],
       [{ web, db: db(['v:/v']) }, true, true],
+      [{ web, db: db(['v:/v:ro']) }, true, false],
+      [{ web, cron: db(['v:/v'], { image: 'cron', build: '.' }) }, true, false],
     ] as const) {
       await emptyCluster();
       const stackWith = (replicas: number) => {
@@ -381,6 +385,8 @@ describe('the check of a change', () => {
     await deployFile(spreadFile(2), 's', '--yes');
     await deployFile(spreadFile(3));
     await deployFile(spreadFile(2, { 'x-skein': { mode: 'per-node' } }), 'cache');
+    await deployFile(spreadFile(0), 'idle');
+    await assert.rejects(deployFile(spreadFile(2), 'idle'), /dangerous/);
   });
 
   test('[CHG44] a job whose tasks get empty volumes is dangerous, but not one that shares the data', async () => {

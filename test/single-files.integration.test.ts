@@ -24,13 +24,15 @@ import { apply } from '../src/shared/client/deploy/apply/apply.ts';
 import { withProductionFiles } from '../src/shared/client/deploy/rollback/production-files.ts';
 import { claimantOfSlot, type DataKind, possibleDataUses } from '../src/shared/model/data/data.ts';
 import { FILES_LABEL } from '../src/shared/model/data/data-sharing.ts';
+import { FEATURE_NAMES } from '../src/shared/model/features.ts';
 import { withServiceLabel } from '../src/shared/model/services/job-runs.ts';
 import { GROUP_CONSTRAINTS_LABEL } from '../src/shared/model/data/data-groups.ts';
 import { keptVersionsOf, OWNER_LABEL } from '../src/shared/model/data/mount-labels.ts';
-import { containerOf } from '../src/shared/spec/edit.ts';
+import { containerOf, withTask } from '../src/shared/spec/edit.ts';
 import { TaskState } from '../src/shared/wire/gen/types.ts';
 import { FileCopy } from '../src/shared/wire/gen/mounts.ts';
 import { Node, Task } from '../src/shared/wire/gen/objects.ts';
+import { ManagerFeatures } from '../src/shared/wire/gen/operations.ts';
 import { writeFileMounts } from '../src/workers/tasks/executors/docker/file-mounts.ts';
 import { KeptFiles } from '../src/workers/tasks/executors/docker/kept-files.ts';
 import { containerSettings } from '../src/workers/tasks/executors/docker/settings.ts';
@@ -39,9 +41,13 @@ import { TaskFiles } from '../src/workers/tasks/executors/task-files.ts';
 const SQLITE = 'SQLite format 3\0';
 const MOUNT = { volumes: ['./f:/f'] };
 
-async function open(t: TestContext) {
+async function open(t: TestContext, features = FEATURE_NAMES) {
   const root = fs.mkdtempSync(join(tmpdir(), 'skein-files-'));
-  const socket = await openControlSocket({ nodes: [Node.create({ id: 'a' })] });
+  const managers = [ManagerFeatures.create({ leader: true, features })];
+  const socket = await openControlSocket({
+    nodes: [Node.create({ id: 'a' })],
+    operations: { ListFeatures: () => ({ managers }) },
+  });
   t.after(async () => {
     await socket[Symbol.asyncDispose]();
     fs.rmSync(root, { recursive: true });
@@ -400,6 +406,22 @@ test("[VAPI85] only a state file that each node has is refused beside the stack'
   const other = (await open(t)).checkout({ f: `${SQLITE}rows`, conf: 'a' });
   const top = { 'x-skein': { backup: { to: 'vault', schedule: '@daily' } } };
   assert.doesNotMatch(await other.deploy(shared, {}, {}, top), /do not include/);
+  const withCopies = { 'x-skein': { ...top['x-skein'], copies: 1 } };
+  assert.match(
+    await other.deploy(shared, {}, {}, withCopies),
+    /stack's copies do not include file \.\/f/,
+  );
+});
+
+test('[VAPI85] [BIND45] under a manager of version 0.8, a state file gets no backups, and no other file is shared', async (t) => {
+  const { checkout, service } = await open(
+    t,
+    FEATURE_NAMES.filter((name) => name !== 'shared-files'),
+  );
+  const top = { 'x-skein': { backup: { to: 'vault', schedule: '@daily' } } };
+  await assert.rejects(checkout({ f: '{}' }).deploy(MOUNT, {}, {}, top), /can write to \.\/f/);
+  await checkout({ f: 'a = 1' }).deploy();
+  assert.equal(service().spec.annotations.labels[FILES_LABEL], undefined);
 });
 
 test('[MNG53] a plan says that replicas share any writable file, and asks before it separates them', async (t) => {
@@ -422,6 +444,29 @@ test('[MNG53] a plan says that replicas share any writable file, and asks before
   );
 });
 
+test('[MNG53] only a change that newly puts the writers of a file on several nodes asks', async (t) => {
+  const { checkout, store, service } = await open(t);
+  const { deploy } = checkout({ f: 'a = 1' });
+  const scale = (replicas: number, constraints: string[] = []) =>
+    deploy({
+      ...MOUNT,
+      deploy: { replicas, placement: { max_replicas_per_node: 1, constraints } },
+    });
+  await scale(1);
+  await scale(2, ['node.id == a']);
+  await assert.rejects(scale(2), /dangerous/);
+  const { spec, ...rest } = service();
+  const placement = { ...(spec.task.placement ?? assert.fail()), constraints: [] };
+  await store.update((tx) => tx.services.update({ ...rest, spec: withTask(spec, { placement }) }));
+  await scale(3);
+  const other = (await open(t)).checkout({ f: 'a = 1' });
+  const labels = { 'com.skein.data': 'separate' };
+  assert.match(
+    await other.deploy({ ...MOUNT, deploy: { replicas: 2, labels } }),
+    /do not share file/,
+  );
+});
+
 test('[BIND45] the file of a service from version 0.8 becomes data only with its next change', async (t) => {
   const { checkout, store, service, reportWrite, homes } = await open(t);
   const { deploy } = checkout({ f: 'a = 1' });
@@ -434,15 +479,17 @@ test('[BIND45] the file of a service from version 0.8 becomes data only with its
   assert.deepEqual(homes(), [['a', false]]);
   assert.match(await deploy({ ...MOUNT, image: 'b' }), /file \.\/f now counts as data/);
   assert.deepEqual(homes(), [['a', true]]);
+  assert.doesNotMatch(await deploy({ ...MOUNT, image: 'c' }), /counts as data/);
 });
 
 test('[BIND48] the next change of a service from version 0.8 asks which copy of its file is right if replicas have written several', async (t) => {
   const { checkout, store, service } = await open(t);
-  const { deploy } = checkout({ f: 'a = 1' });
-  const web = { ...MOUNT, deploy: { replicas: 2 } };
+  const { deploy } = checkout({ f: 'a = 1', 'acme.json': '' });
+  const web = { volumes: ['./acme.json:/a', './f:/f'], deploy: { replicas: 2 } };
   await deploy(web);
   const { spec, ...rest } = service();
-  const { secretId } = keptVersionsOf(spec.task)[0] ?? assert.fail();
+  const { secretId } =
+    keptVersionsOf(spec.task).find(({ target }) => target === '/f') ?? assert.fail();
   const asVersion08 = (writtenOn: readonly string[]) =>
     store.update((tx) => {
       tx.services.update({ ...service(), spec: withServiceLabel(spec, FILES_LABEL, undefined) });
@@ -461,9 +508,16 @@ test('[BIND48] the next change of a service from version 0.8 asks which copy of 
   await asVersion08(['x', 'y']);
   await assert.rejects(deploy({ ...web, image: 'b' }), /dangerous/);
   const placement = { constraints: ['node.hostname == x'] };
-  await deploy({ ...MOUNT, deploy: { replicas: 2, placement } });
-  await asVersion08(['x']);
+  await deploy({ ...web, deploy: { replicas: 2, placement } });
+  // No task uses the copy on a.
+  await asVersion08(['x', 'a']);
   await deploy({ ...web, image: 'b' });
+  // A file that is already shared.
+  await asVersion08(['x', 'y']);
+  await store.update((tx) => tx.services.update({ ...service(), spec }));
+  await deploy({ ...web, image: 'b' });
+  await asVersion08(['x', 'y']);
+  assert.match(await deploy({ ...web, deploy: { replicas: 1, placement } }), /is not merged/);
 });
 
 test('[BIND32] a restore names a written file, and the first step of its advice keeps the file', async (t) => {

@@ -216,6 +216,7 @@ test('[PRV28] a full disk kills only previews, and holds them until there is roo
     other: [S.RUNNING, ''],
   });
   await setFull(2, false);
+  assert.deepEqual(killed, ['preview']);
   await advance(1000);
   assert.partialDeepStrictEqual(states(), { preview: [S.FAILED, 'killed'], next: [S.RUNNING, ''] });
 });

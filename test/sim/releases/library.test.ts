@@ -36,3 +36,26 @@ test("[RLS14] a failed applyRelease is undone as a whole, and throws the caller'
     );
   }
 });
+
+const withData = (volume: string) => ({ api: { ...api('1'), volumes: [`${volume}:/data`] } });
+
+test('[CHG21] a release with a danger needs acceptsDangers, unless it only starts a stopped service', async () => {
+  const shop = await Shop.open(withData('data'));
+  const cluster = shop.connect();
+  const desired = stackWith(withData('files'));
+  const replan = () => planDeploy(cluster, desired);
+  for (const release of [
+    () => deployStack(cluster, desired),
+    () =>
+      withStackLock(cluster, { stack: 'shop', action: 'deploy' }, async (lock) =>
+        applyRelease(cluster, lock, { plan: await replan(), replan, verify: () => assert.fail() }),
+      ),
+  ])
+    await assert.rejects(shop.nodes.during(release()), /acceptsDangers/);
+  assert.equal(shop.history.length, 1);
+  await shop.nodes.during(deployStack(cluster, desired, { acceptsDangers: true }));
+  const serviceId = shop.nodes.service('shop_api')?.id ?? assert.fail();
+  await shop.nodes.during(cluster.operator.StopService({ serviceId }));
+  await shop.nodes.during(deployStack(cluster, desired));
+  assert.ok(shop.running.includes('api:1'));
+});

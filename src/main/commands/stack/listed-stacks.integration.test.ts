@@ -574,6 +574,13 @@ test("[MNG260] no mount, link, include or build gives a stack another's file", a
   assert.equal(await usersOf('mail/.env'), 'shop');
 });
 
+test("[MNG260] a service of an inactive profile makes a file its stack's own", async (t) => {
+  const { write, usersOf, compose } = await enterAll(t);
+  await compose('env_file: a.env');
+  await write('staging.yaml', 'services: { tool: { image: a, profiles: [x], env_file: a.env } }');
+  assert.equal(await usersOf('a.env'), 'shop-staging');
+});
+
 test('[MNG260] a file that is tracked, empty, absent or named after its stack is no cause to refuse', async (t) => {
   const { write, usersOf, compose } = await enterAll(t);
   await compose('env_file: [public.env, /dev/null, { path: absent.env, required: false }]');

@@ -158,9 +158,11 @@ test('previews', async (t) => {
         return key('deploy', '--detach shop-pr-5');
       };
       const closed = ROUTES.replace('port: 80', 'port: 80, allow: [203.0.113.0/24]');
+      await deploy(ROUTES, 'volumes: ["old:/data"]');
       await deploy(closed, 'volumes: ["old:/data"]');
       assert.match((await deploy(closed, 'volumes: ["new:/data"]')).stderr, /is not copied/);
-      await key('rollback', '--detach shop-pr-5 1');
+      await assert.rejects(key('rollback', '--detach shop-pr-5 1'), /loses its allow/);
+      await key('rollback', '--detach shop-pr-5 2');
       await admin('service:rollback', '-d shop-pr-5_web');
       await assert.rejects(deploy(ROUTES), /loses its allow/);
       await key('stack:rm', '--volumes --yes shop-pr-5');

@@ -1,7 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { containerOf } from '../../spec/edit.ts';
 import { withPreviewResources } from '../../spec/preview-resources.ts';
 import { readStack } from '../../stack/in-memory.ts';
+import { readCompose, withFiles } from '../../stack/testing/compose.ts';
 import { asPreview } from './preview-stack.ts';
 
 const previewOf = (text: string) =>
@@ -28,4 +30,16 @@ test('[PRV24] a preview asks for what the manager stores, and says how that diff
 
 test('[PRV24] files that fit a preview get no note', () => {
   assert.deepEqual(previewOf('services: { web: { image: web, mem_limit: 200m } }').notes, []);
+});
+
+test('[PRV26] builds that share an image each get their own in a preview, and an image that none builds stays', () => {
+  const text = `services:
+    a: { image: team/app, build: { target: a } }
+    b: { image: team/app, build: { target: b } }
+    c: { image: team/other, build: null }`;
+  const { services } = readCompose([text], { ...withFiles({}), isPreview: true });
+  assert.deepEqual(
+    services.map((spec) => containerOf(spec).image),
+    ['shop-a:latest', 'shop-b:latest', 'team/other:latest'],
+  );
 });

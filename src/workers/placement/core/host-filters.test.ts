@@ -104,7 +104,9 @@ test('[PL81] a node that refuses privileged tasks or devices gets none, whicheve
   for (const keys of ['privileged: true', 'devices: [/dev/dri]', 'gpus: all']) {
     assert.equal(reason(keys, noDevices), 'access to devices refused on 1 node', keys);
   }
-  const ordinary = 'cap_add: [chown, IPC_LOCK], security_opt: [no-new-privileges], cpuset: "0"';
+  const ofDocker =
+    'audit_write, chown, dac_override, fowner, fsetid, kill, mknod, net_bind_service, net_raw, setfcap, setgid, setpcap, setuid, sys_chroot';
+  const ordinary = `cap_add: [${ofDocker}, IPC_LOCK, CAP_SYS_NICE], security_opt: [no-new-privileges], cpuset: "0"`;
   assert.equal(reason(ordinary, [...noPrivileged, ...noDevices]), 'fits');
 });
 

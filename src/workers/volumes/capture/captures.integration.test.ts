@@ -2,7 +2,14 @@
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, readdirSync, statfsSync, statSync } from 'node:fs';
+import {
+  existsSync,
+  readdirSync,
+  readFileSync,
+  statfsSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import { Duplex } from 'node:stream';
 import { describe, test, type TestContext } from 'node:test';
@@ -12,6 +19,7 @@ import { TEST_SEED } from '../../../../test/support/seed.ts';
 import { until } from '../../../../test/support/until.ts';
 import { tryEnter } from '../../../shared/host/docker/pause-gate.ts';
 import { Random } from '../../../shared/kit/random.ts';
+import { fileVolumeName } from '../../../shared/model/data/file-volumes.ts';
 import { durationMs } from '../../../shared/model/time.ts';
 import { Captures } from './captures.ts';
 import { Leftovers } from '../leftovers.ts';
@@ -86,6 +94,22 @@ describe('captures', { skip: whyNoCopies(), concurrency: true }, () => {
       await using _ = await capture({ hookService, onHookSkipped, pause: false });
     }
     assert.deepEqual([skipped, engine.calls], [2, ['exec before', 'exec after']]);
+  });
+
+  test('[DOC158] a single file is captured while its writer is paused, unless the backup has no pause', async (t) => {
+    const { engine, capture } = await setUp(t);
+    const [filePath, scratch] = [join(engine.directory, 'file'), join(engine.directory, 'files')];
+    writeFileSync(join(engine.directory, 'sent'), '');
+    engine.run('app', filePath);
+    engine.onCall = (call) => writeFileSync(filePath, call);
+    const volumes = [{ name: fileVolumeName('shop', './f'), recordId: 'f', epoch: 1, filePath }];
+    for (const pause of [true, false]) {
+      writeFileSync(filePath, 'live');
+      await using made = await capture({ volumes, scratch, pause, before: [], after: [] });
+      const copy = readFileSync(join(made.directories[0] ?? '', '_data/f'), 'utf8');
+      assert.equal(copy, pause ? 'pause app' : 'live');
+    }
+    assert.deepEqual(readdirSync(scratch), []);
   });
 
   test('[VND7] the volumes are captured in one pause of their writers, between the hooks', async (t) => {

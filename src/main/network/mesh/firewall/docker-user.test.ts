@@ -1,6 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { exposuresOf } from '../../../../shared/client/diagnosis/exposed-ports.ts';
 import { closingTarget } from '../../../../shared/model/networks/docker-user.ts';
+import { Node, Service } from '../../../../shared/wire/gen/objects.ts';
+import { NodePorts } from '../../../../shared/wire/gen/routes.ts';
 import { dockerUserRules } from './docker-user.ts';
 import { iptablesFilters, nftFilters } from './listings.ts';
 import type { Filter } from './rules.ts';
@@ -141,6 +144,23 @@ test('[FWL7] a drop in a forward chain counts if it would apply to the port unde
     ['', 'drop', 'iifname "eth0" ip daddr 172.16.0.0/12 tcp dport { 80, 443 } accept'],
   ])
     assert.equal(bypassed(forward), expected, forward.join('\n'));
+});
+
+test("[FWL7] a chain of both address families is reported once, and only a plain name reaches the user's command", () => {
+  const { spec } = Service.create({ spec: { endpoint: { ports: [PORT] } } });
+  const forward = baseChain('forward', ['accept', 'iifname "eth0" reject']);
+  for (const [table, chain] of [
+    ['inet host', 'inet host forward'],
+    ['inet a;b', 'FAMILY TABLE CHAIN'],
+  ] as const) {
+    const dockerUser = reportOf(nftFilters(forward, table));
+    const reported = [NodePorts.create({ nodeId: 'a', dockerUser })];
+    const hosts = { nodes: [Node.create({ id: 'a' })], reported, networkOf: () => undefined };
+    assert.deepEqual(
+      exposuresOf(spec, spec.endpoint?.ports ?? [], hosts).map(({ command }) => command),
+      [`nft list chain ${chain}`],
+    );
+  }
 });
 
 test('[FWL6] [FWL7] input rules answer a forward chain as they answer DOCKER-USER', () => {

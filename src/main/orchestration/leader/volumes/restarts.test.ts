@@ -4,12 +4,12 @@ import { test } from 'node:test';
 import { COMPOSE_DEFAULTS, DEFAULTS_LABEL } from '../../../../shared/model/compose-defaults.ts';
 import { LABELS } from '../../../../shared/model/labels/table.ts';
 import { timestampOf } from '../../../../shared/model/time.ts';
-import { Node, Task } from '../../../../shared/wire/gen/objects.ts';
+import { Node, Service, Task } from '../../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
 import type { Init } from '../../../../shared/wire/runtime.ts';
 import { openMemoryStore } from '../../../cluster/store/testing/memory-log.ts';
 import { realEnv } from '../../../env.ts';
-import { withRestartLabel } from './restarts.ts';
+import { fileHoldersIn, withRestartLabel } from './restarts.ts';
 
 const { ASSIGNED, STARTING, RUNNING, SHUTDOWN, FAILED, REMOVE } = TaskState;
 
@@ -78,4 +78,20 @@ test('[SVC150] a job, a read-only container and a task on a Docker Engine restar
     assert.equal(await restarted([init], init), undefined, JSON.stringify(init));
   assert.equal(await restarted([{}], ran(STARTING)), '0');
   assert.equal(await restarted([{}], ran(RUNNING)), undefined);
+});
+
+test("[SVC150] a slot's last ended task outlives the history limit only with Compose's defaults and the same spec", async () => {
+  const { store } = openMemoryStore(realEnv);
+  const task = Task.create({ id: 't', desiredState: SHUTDOWN, ...ran(FAILED), ...specOf('v1') });
+  await store.update((tx) => tx.tasks.create(task));
+  for (const [defaults, image, isHeld] of [
+    [COMPOSE_DEFAULTS, 'v1', true],
+    [COMPOSE_DEFAULTS, 'v2', false],
+    ['swarm', 'v1', false],
+  ] as const) {
+    const annotations = { labels: { [DEFAULTS_LABEL]: defaults } };
+    const service = Service.create({ spec: { annotations, task: specOf(image).spec } });
+    const held = store.view((view) => fileHoldersIn(service, [...view.tasks.all()]).some(Boolean));
+    assert.equal(held, isHeld, `${defaults} ${image}`);
+  }
 });

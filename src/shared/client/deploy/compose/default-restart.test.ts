@@ -3,7 +3,13 @@ import { test } from 'node:test';
 import { withCluster } from '../../../../main/cli/connection.ts';
 import { openControlSocket } from '../../../../main/cli/testing/control-socket.ts';
 import { DEFAULTS_LABEL } from '../../../model/compose-defaults.ts';
-import { hasDefaultRestart } from '../../../model/services/default-restart.ts';
+import {
+  FINAL_FAILURE_LABEL,
+  hasDefaultRestart,
+  isTriedOnce,
+  RESTART_DEFAULT_LABEL,
+} from '../../../model/services/default-restart.ts';
+import { withServiceLabel } from '../../../model/services/job-runs.ts';
 import { timestampOf } from '../../../model/time.ts';
 import { readStack } from '../../../stack/in-memory.ts';
 import { FACTS } from '../../../model/nodes/facts.ts';
@@ -117,11 +123,16 @@ test('[MNG16] only a service whose settings seem to trust another by name gets t
       app: 'TRUSTED_PROXIES=127.0.0.1,proxy',
       api: 'ALLOWED_HOSTS=proxy',
       wiki: 'TRUSTED_PROXIES=10.0.0.0/8',
+      own: 'TRUSTED_PROXIES=own',
     };
     const services = Object.fromEntries(
       Object.entries(settings).map(([name, line]) => [name, { image, environment: [line] }]),
     );
-    const { differences = [] } = await deployFile(cluster, { services });
+    const peer = { ...services['app'], deploy: { labels: ['com.skein.peer=true'] } };
+    const direct = { ...services['app'], deploy: { endpoint_mode: 'dnsrr' } };
+    const { differences = [] } = await deployFile(cluster, {
+      services: { ...services, peer, direct },
+    });
     const { services: named = [] } =
       differences.find(({ code }) => code === 'source-address') ?? {};
     assert.match(named.join(), /^[a-z]+_app$/);
@@ -222,21 +233,45 @@ test('[MNG9] a deploy starts the services that have failed, and the servers that
     assert.equal(changes.filter(({ action }) => action !== 'unchanged').length, 4);
   }));
 
+test('[MNG201] a failed service of version 0.8 that a deploy starts again is tried once', () =>
+  inCluster(async (cluster, { store }) => {
+    const services = { seed: { image } };
+    await deployFile(cluster, { services });
+    await store.update((tx) => {
+      const { spec, ...rest } = tx.services.byName('s_seed') ?? assert.fail();
+      tx.services.update({ ...rest, spec: withServiceLabel(spec, RESTART_DEFAULT_LABEL, 'true') });
+      const annotations = { labels: { [FINAL_FAILURE_LABEL]: 'true' } };
+      const end = { desiredState: TaskState.SHUTDOWN, status: { state: TaskState.FAILED } };
+      tx.tasks.create(Task.create({ id: 't', serviceId: rest.id, slot: 1, annotations, ...end }));
+    });
+    await deployFile(cluster, { services });
+    assert.ok(isTriedOnce((await storedSpec(cluster, 'seed')).annotations));
+  }));
+
 test('[MNG16] where restarts keep the files, a note needs several nodes, or a service that can end', async () => {
   const description = { engine: { plugins: [{ type: FACTS.mounts, name: 'layers' }] } };
   for (const [ids, restart, expected] of [
     [['a'], 'always', []],
     [['a', 'b'], 'always', ['moved-container']],
     [['a'], 'on-failure', ['ended-container']],
+    [['a', 'older'], 'on-failure', ['new-container']],
   ] as const)
     await inCluster(async (cluster, { store }) => {
       for (const id of ids)
-        await store.update((tx) => tx.nodes.create(Node.create({ id, description })));
-      const services = { web: { image, restart } };
+        await store.update((tx) =>
+          tx.nodes.create(Node.create({ id, ...(id !== 'older' && { description }) })),
+        );
+      const services = {
+        web: { image, restart },
+        readOnly: { image, restart, read_only: true },
+        once: { image, restart: 'no' },
+      };
       const { differences = [] } = await deployFile(cluster, { services });
       assert.deepEqual(
-        differences.flatMap(({ code }) => (code.endsWith('-container') ? code : [])),
-        expected,
+        differences.flatMap((each) =>
+          each.code.endsWith('-container') ? [[each.code, each.services]] : [],
+        ),
+        expected.map((code) => [code, ['s_web']]),
       );
     });
 });

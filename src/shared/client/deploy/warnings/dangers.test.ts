@@ -142,6 +142,7 @@ test('[CHG8] a value that an unset variable empties is a danger, and is not show
       [{ environment: ['A=db://u:$PASSWORD@db'] }, /in A, because PASSWORD/],
       [{ environment: { A: '${PASSWORD:-}' } }, /in A, because PASSWORD/],
       [{ environment: ['PASSWORD'] }, /in PASSWORD, because PASSWORD/],
+      [{ environment: { A: '$PASSWORD', B: '${PASSWORD:+x}${PASSWORD-dev}' } }, /in A\b/],
       [{ env_file: 'app.env' }, /in URL, because PASSWORD/],
       [{ env_file: [{ path: 'local.env', required: false }] }, /loses TOKEN, .* local.env is/],
       [{ command: 'serve --password ${PASSWORD} --quiet' }, /in its command/],
@@ -247,6 +248,31 @@ test('[CHG25] a key that an env_file lacks is a danger, and one deleted from env
     }
     assert.equal(await dangersOf(cluster, project(web, files)), '');
     assert.match(await dangersOf(cluster, project({}, {})), /loses A, TOKEN, which/);
+  }));
+
+test('[CHG25] a variable may go only if it came from a shared source that the deploy still reads', () =>
+  inCluster(async (cluster) => {
+    const source = './my app.env';
+    const values = 'V=hunter2\nW=hunter2';
+    for (const keys of [
+      { environment: { A: '$V$W' } },
+      { environment: { A: '${V:-a}${W:-b}' } },
+      { env_file: [{ path: 'local.env', required: false }] },
+    ]) {
+      const web = { image: 'web', ...keys };
+      for (const [names, stillRead, expected] of [
+        [['V', 'W'], source, /^$/],
+        [['V'], source, /^emptied: .*(?:loses W,|because (?:V, )?W )/],
+        [['V', 'W'], './other.env', /^emptied: .*V, W/],
+      ] as const) {
+        const deployed = stack({ services: { web } }, { '.env': values, 'local.env': values });
+        await deployStack(cluster, stack({ services: { other: { image: 'web' } } }));
+        await deployStack(cluster, { ...deployed, sharedSources: [{ source, names }] });
+        const sharedSources = [{ source: stillRead, names: [] }];
+        const next = { ...stack({ services: { web, added: web } }), sharedSources };
+        assert.match(await dangersOf(cluster, next), expected);
+      }
+    }
   }));
 
 test('[CHG17] each service has its own record, and a new one is compared with the stack', () =>

@@ -1,18 +1,25 @@
 /** A restarted task gets the files of its last container, on real engines with each kind of image store. */
 import assert from 'node:assert/strict';
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { test } from 'node:test';
 import { type DockerEngine, whyNoEngine } from '../../../../../test/support/dockerd.ts';
 import { Lab } from '../../../../../test/support/lab.ts';
+import { engineClient } from '../../../../shared/host/docker/client.ts';
+import { linkedFileOf } from '../../../../shared/host/docker/file-volumes.ts';
 import { Cancellation } from '../../../../shared/host/tasks/cancellation.ts';
+import { fileVolumeName } from '../../../../shared/model/data/file-volumes.ts';
+import { hasMountAbility } from '../../../../shared/model/data/mount-labels.ts';
 import { EPOCH_LABEL, RECORD_LABEL } from '../../../../shared/model/data/volume-guard.ts';
+import { MARKER_FILE, markerText } from '../../../../shared/model/data/volume-marker.ts';
 import { LABELS } from '../../../../shared/model/labels/table.ts';
+import { DOCKER_LABEL } from '../../../../shared/stack/labels.ts';
 import { Secret, Task } from '../../../../shared/wire/gen/objects.ts';
 import type { ContainerSpec } from '../../../../shared/wire/gen/specs.ts';
 import { MountType } from '../../../../shared/wire/gen/types.ts';
 import type { Init } from '../../../../shared/wire/runtime.ts';
+import { DockerVolumes } from '../../../volumes/engine.ts';
 import { dockerExecutor } from './executor.ts';
 import { defaultEngineVersion } from './testing/engine-versions.ts';
 
@@ -29,6 +36,14 @@ const withEpoch = (epoch: number) => {
   const labels = { [RECORD_LABEL]: 'record', [EPOCH_LABEL]: String(epoch) };
   const mount = { type: MountType.VOLUME, source: 'data', target: '/data' };
   return { mounts: [{ ...mount, volumeOptions: { labels } }] };
+};
+
+const withKeptFile = (name: string) => {
+  const target = { case: 'file', value: { name, mode: 0o640 } } as const;
+  return {
+    labels: { [`com.skein.file.${name}`]: `rw:.${name}` },
+    secrets: [{ secretId: 's', target }],
+  };
 };
 
 async function open(engine: DockerEngine, directory: string) {
@@ -55,7 +70,7 @@ async function open(engine: DockerEngine, directory: string) {
         name: `app.1.${id}`,
         labels: earlier === '' ? {} : { [LABELS.restarts.key]: earlier },
       },
-      serviceAnnotations: { name: 'app' },
+      serviceAnnotations: { name: 'app', labels: { [DOCKER_LABEL]: 'shop' } },
       spec: { runtime: { case: 'container', value } },
     });
     const controller = executor.controller(task, {
@@ -90,6 +105,9 @@ for (const [store, flags] of Object.entries(STORES)) {
     const directory = lab.folder('node');
     await using node = await open(engine, directory);
     const { executor, prepare, run, secret, warnings } = node;
+    const description = await executor.describe();
+    for (const ability of ['layers', 'file-volumes'] as const)
+      assert.ok(hasMountAbility({ description }, ability), ability);
 
     await t.test(
       'a restarted task keeps its deletions, also after the old container is removed',
@@ -155,11 +173,9 @@ for (const [store, flags] of Object.entries(STORES)) {
         secret.data = readFileSync(join(directory, 'db'));
         writeFileSync(join(input, 'log'), readFileSync(join(directory, 'db-wal')));
         database.exec('PRAGMA wal_checkpoint(TRUNCATE)');
-        const target = { case: 'file', value: { name: '/app.db', mode: 0o640 } } as const;
         const own = {
-          labels: { 'com.skein.file./app.db': 'rw:./app.db' },
+          ...withKeptFile('/app.db'),
           mounts: [{ type: MountType.BIND, source: input, target: '/in' }],
-          secrets: [{ secretId: 's', target }],
         };
         await run('e1', '', `cat /in/log >/app.db-wal; chown 7:8 /app.db-wal; ${COUNT}`, own);
         const script = `cp /app.db /in; stat -c '%s %u:%g' /app.db-wal; ${COUNT}`;
@@ -167,6 +183,34 @@ for (const [store, flags] of Object.entries(STORES)) {
         assert.ok(readFileSync(join(input, 'app.db')).equals(readFileSync(join(directory, 'db'))));
       },
     );
+
+    // Nothing here depends on the store.
+    if (store === 'overlay2')
+      await t.test(
+        '[DOC159] [DOC210] a task takes a restored single file, and no files from before the restore or of a running container',
+        async () => {
+          const volumes = new DockerVolumes(engineClient({ socketPath: engine.socketPath }));
+          const [own, script] = [withKeptFile('/users'), `cat /users; ${COUNT}`];
+          secret.data = Buffer.from('sent ');
+          await run('g1', '', script, own);
+          const { path } = await volumes.create(fileVolumeName('shop', './users'), {});
+          const mark = (epoch: number): void =>
+            writeFileSync(join(dirname(path), MARKER_FILE), markerText({ record: 'r', epoch }));
+          mark(1);
+          assert.equal(await run('g2', 'g1', script, own), 'sent 2');
+          const kept = (await linkedFileOf(path)) ?? assert.fail('a backup cannot find the file');
+          writeFileSync(join(path, 'users'), 'restored ');
+          mark(2);
+          assert.equal(await run('g3', 'g2,g1', script, own), 'restored 1');
+
+          const running = await prepare('g4', 'g3,g2,g1', 'exec sleep 600', own);
+          await running.start(new Cancellation());
+          assert.partialDeepStrictEqual(await volumes.users([kept]), [{ writes: true }]);
+          assert.equal(await run('g5', 'g4', script, own), 'restored 1');
+          await running.terminate();
+          running.close();
+        },
+      );
 
     assert.deepEqual(warnings, []);
   });

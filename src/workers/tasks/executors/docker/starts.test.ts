@@ -332,21 +332,25 @@ test('[MNG11] without "restart", exit code 0 is final only if the program has en
 });
 
 test('[MNG200] an error after a stop signal is no failure of a task that is tried once', async (t) => {
-  const task = Task.create({
-    ...TASK,
-    spec: { ...TASK.spec, restart: { condition: RestartPolicyRestartCondition.ON_FAILURE } },
-    serviceAnnotations: {
-      labels: { [DEFAULTS_LABEL]: COMPOSE_DEFAULTS, [RESTART_DEFAULT_LABEL]: TRIED_ONCE },
-    },
-  });
-  for (const [signals, error] of [
-    [[], /non-zero exit/],
-    [['9'], /non-zero exit/],
-    [['15', '9'], /stopped from outside/],
+  for (const [label, isWatched, signals, error] of [
+    [TRIED_ONCE, true, [], /non-zero exit/],
+    [TRIED_ONCE, false, [], /non-zero exit/],
+    [TRIED_ONCE, true, ['9'], /non-zero exit/],
+    [TRIED_ONCE, true, ['15', '9'], /stopped from outside/],
+    ['true', true, ['15', '9'], /non-zero exit/],
   ] as const) {
+    const task = Task.create({
+      ...TASK,
+      spec: { ...TASK.spec, restart: { condition: RestartPolicyRestartCondition.ON_FAILURE } },
+      serviceAnnotations: {
+        labels: { [DEFAULTS_LABEL]: COMPOSE_DEFAULTS, [RESTART_DEFAULT_LABEL]: label },
+      },
+    });
     const { state, emit, controller } = await open(t, { task });
-    await controller.prepare(go());
-    await controller.start(go());
+    if (isWatched) {
+      await controller.prepare(go());
+      await controller.start(go());
+    }
     state.container = exited(137);
     state.pastEvents = signals.map((signal) => ({
       Action: 'kill',

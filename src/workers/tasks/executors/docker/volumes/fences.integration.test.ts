@@ -6,15 +6,21 @@ import { writeFileSync } from 'node:fs';
 import { uptime } from 'node:os';
 import { basename, join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
+import { createSecureContext } from 'node:tls';
+import { TestMesh } from '../../../../../../test/support/mesh.ts';
 import { NEW_PROGRAMS, OLD_PROGRAMS } from '../../../../../../test/support/program-versions.ts';
 import { until } from '../../../../../../test/support/until.ts';
 import { RUNS_LONG } from '../../../../../../test/support/long.ts';
+import { testCluster } from '../../../../../main/cluster/ca/testing/identities.ts';
+import { Role } from '../../../../../main/cluster/rpc/authorise.ts';
 import { defaultEngineVersion } from '../testing/engine-versions.ts';
 import {
   bridgeSettings,
   networkingConfig,
 } from '../../../../../shared/host/docker/network-settings.ts';
 import { containerTable, extendFence, leaseMsIn } from '../../../../../shared/host/fence-rules.ts';
+import { askForOffer } from '../../../../../shared/host/peers/lease-renewal.ts';
+import { Peers } from '../../../../../shared/host/peers/peers.ts';
 import { TASK_ID_LABEL } from '../../../../../shared/model/names.ts';
 import { PREDEFINED_LABEL } from '../../../../../shared/model/networks/networks.ts';
 import { Task } from '../../../../../shared/wire/gen/objects.ts';
@@ -88,7 +94,7 @@ describe('fences', { skip }, () => {
       StopSignal: 'SIGKILL',
       Cmd: ['nc', '-ll', '-p', '5432', '-e', 'cat'],
       Labels: { [NODE_ID_LABEL]: 'node1', [TASK_ID_LABEL]: TASK.id },
-      HostConfig: { NetworkMode, Binds: ['data:/data'] },
+      HostConfig: { NetworkMode, Binds: ['data:/data', 'other:/read only:ro'] },
       ...(NetworkMode === 'skein-net1' && networkingConfig(TASK, 41)),
     });
     return {
@@ -158,6 +164,46 @@ describe('fences', { skip }, () => {
       assertClosed();
     });
   }
+
+  test('[LEASE18] [LEASE19] a renewal counts from its offer, which needs an open fence and a disk that takes writes', async (t) => {
+    const cluster = await testCluster();
+    await using mesh = new TestMesh(['127.0.0.1']);
+    await mesh.identify(cluster, 'node1');
+    const {
+      certificatePem: cert,
+      keyPem: key,
+      rootPem: ca,
+    } = await cluster.member('leader', Role.MANAGER);
+    const context = createSecureContext({ cert, key, ca });
+    const peers = new Peers(() => ({ clusterId: cluster.organization, context }));
+    t.after(() => peers.end());
+    const node = { nodeId: 'node1', address: await mesh.address() };
+    await using writer = await createWriter();
+    const fences = lease(newThread(), LONG_S, 3000);
+    await fences.starting(TASK, writer, writer.start);
+    const { Id: containerId, State } = await engine.docker
+      .getContainer(writer.containerId)
+      .inspect();
+    const asked = { containerId, pid: State.Pid, volume: 'data', target: '/data' };
+    const offer = (own = {}) =>
+      askForOffer(peers.session(node) ?? assert.fail(), { ...asked, ...own }, WAIT_MS);
+
+    // A slow disk counts as working at first.
+    await until(
+      'a read-only disk gets no offer',
+      WAIT_MS,
+      async () => !(await offer({ target: '/read only' })),
+    );
+    for (const own of [{ volume: 'other' }, { containerId: 'c'.repeat(64) }])
+      assert.equal(await offer(own), undefined);
+    const accept = (await offer()) ?? assert.fail('there is no offer');
+    const offeredS = uptime();
+    await until('less than a second of the offer is left', WAIT_MS, () => uptime() > offeredS + 2);
+    assert.equal(await accept(), true);
+    assertClosed();
+    await enforce(lease(fences, 0));
+    assert.deepEqual([await offer(), await accept()], [undefined, false]);
+  });
 
   test('[FENCE2] [FENCE3] new threads finish a start, keep a lease, and remove a fence', async () => {
     await using writer = await createWriter();
