@@ -551,6 +551,7 @@ test("[MNG260] no mount, link, include or build gives a stack another's file", a
     for (const stack of ['shop', 'shop-pr-1'])
       await assert.rejects(diff(stack), /belongs to shop-staging\./);
   }
+  execFileSync('git', ['add', 'link']);
   await compose('env_file: link');
   await write('staging.yaml', 'services: {}');
   assert.equal(await usersOf('link'), 'shop');
