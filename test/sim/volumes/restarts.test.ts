@@ -4,6 +4,7 @@ import { test } from 'node:test';
 import { DEFAULTS_LABEL } from '../../../src/shared/model/compose-defaults.ts';
 import { LABELS } from '../../../src/shared/model/labels/table.ts';
 import { FACTS } from '../../../src/shared/model/nodes/facts.ts';
+import { diskPlugin } from '../../../src/shared/model/nodes/disk-space.ts';
 import { NodeSpecAvailability } from '../../../src/shared/wire/gen/specs.ts';
 import {
   TaskState,
@@ -121,4 +122,25 @@ test('[SVC150] a slot that has run elsewhere does not return to its old files', 
   };
   assert.equal(await keepsFiles(thereAndBack), false);
   assert.equal(running().engine.id, first);
+});
+
+test('[SVC150] each replica returns to its own node, unless that has a full disk', async () => {
+  const { cluster } = await open({ ...APP, replicas: 2 });
+  const nodesAfterCrash = async () => {
+    for (const engine of cluster.runsOn('app')) engine.crash(engine.running[0]!);
+    await cluster.pass(60);
+    return cluster.where('app');
+  };
+  const before = cluster.where('app');
+  assert.deepEqual(await nodesAfterCrash(), before);
+  await cluster.write((tx) => {
+    const node = tx.nodes.get(before[0]!)!;
+    const engine = node.description!.engine!;
+    const plugins = [...engine.plugins, diskPlugin({ kind: 'docker', full: true })];
+    tx.nodes.update({
+      ...node,
+      description: { ...node.description!, engine: { ...engine, plugins } },
+    });
+  });
+  assert.equal((await nodesAfterCrash()).filter((id) => id !== before[0]).length, 2);
 });

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import type { RecordedTask } from '../../../shared/lanes/telemetry.ts';
+import { LABELS } from '../../../shared/model/labels/table.ts';
 import { Task } from '../../../shared/wire/gen/objects.ts';
 import { TaskState, TaskStatus } from '../../../shared/wire/gen/types.ts';
 import { silentLog } from '../../log.ts';
@@ -57,4 +58,20 @@ test('[TSK30] a container that a reboot has stopped is not read until it runs ag
   assert.equal(passed.length, 0);
   tasks.running('t1', { id: 'c1', pid: 7, hasTty: false });
   assert.partialDeepStrictEqual(passed, [{ hasEnded: false }]);
+});
+
+test("[PRV30] the log store learns which tasks are a preview's", (t) => {
+  const { tasks, passed } = open(t, false);
+  for (const labels of [{}, { [LABELS.preview.key]: 'true' }]) {
+    const task = {
+      ...Task.decode(TASK),
+      annotations: { labels },
+      status: { state: TaskState.RUNNING },
+    };
+    tasks.restore(Task.encode(Task.create(task)));
+  }
+  assert.deepEqual(
+    passed.map(({ isPreview }) => isPreview === true),
+    [false, true],
+  );
 });

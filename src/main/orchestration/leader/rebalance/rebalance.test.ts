@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Node } from '../../../../shared/wire/gen/objects.ts';
+import { GROUP_LABEL } from '../../../../shared/model/data/data-groups.ts';
+import { DATA_LABEL, FILES_LABEL, SHARED } from '../../../../shared/model/data/data-sharing.ts';
+import { Node, Service } from '../../../../shared/wire/gen/objects.ts';
 import { NodeSpecAvailability, type ServiceSpec } from '../../../../shared/wire/gen/specs.ts';
 import {
   type Mount,
@@ -14,6 +16,7 @@ import {
 import type { Init } from '../../../../shared/wire/runtime.ts';
 import { Fleet } from '../services/testing/fleet.ts';
 import { beginMove, checkMove } from './begin.ts';
+import { hindranceOf } from './core/immovable.ts';
 import { planRebalance } from './planning.ts';
 
 const MINUTE_MS = 60_000;
@@ -187,6 +190,25 @@ test('[REB3] services that cannot move are listed with the reason', async () => 
   const fleet = await Lopsided.with({ web: replicated(4) });
   await fleet.run('web', replicated(4), 'newer');
   assert.equal(fleet.plan(true).left[0]?.code, 'updating');
+
+  const sharing = { [DATA_LABEL]: SHARED, [FILES_LABEL]: 'true' };
+  const value = { ...withState, labels: { 'com.skein.file./f': 'rw:./nginx.conf' } };
+  for (const [replicas, labels, code] of [
+    [2, sharing, 'bind-mount'],
+    [1, { ...sharing, [GROUP_LABEL]: 'web' }, 'bind-mount'],
+    [1, sharing, undefined],
+    [2, {}, undefined],
+  ] as const) {
+    const spec = replicated(replicas, {
+      annotations: { labels },
+      task: { runtime: { case: 'container', value } },
+    });
+    assert.equal(
+      hindranceOf(Service.create({ spec }))?.code,
+      code,
+      JSON.stringify([replicas, labels]),
+    );
+  }
 });
 
 test('[REB4] a service, and a receiving node, each have only one move at a time', async () => {

@@ -28,6 +28,7 @@ class Node {
   isDiskFull = false;
   fences: readonly Fence[] = [];
   reported: SyncLeasesRequest | undefined;
+  nextSyncMs: number | undefined;
   keeper = this.restart();
   #response: Init<SyncLeasesResponse> | undefined;
 
@@ -49,7 +50,13 @@ class Node {
       },
       askStandby: async () => false,
       hasDiskFailed: () => false,
-      turns: { nowMs: () => 1000, after: () => () => undefined },
+      turns: {
+        nowMs: () => 1000,
+        after: (ms) => {
+          this.nextSyncMs = ms;
+          return () => undefined;
+        },
+      },
       log: silentLog,
     }));
   }
@@ -72,6 +79,7 @@ test('[LEASE1] a home confirms only a lease that it has saved and set, and renew
     [node.fences, node.reported?.held[0]?.enforcedId],
     [[{ name: 'data', untilMs: 26_000, leaseMs: 25_000 }], ''],
   );
+  assert.equal(node.nextSyncMs, 3000);
   node.isDiskFull = false;
   await node.sync(granted);
   assert.equal(node.reported?.held[0]?.enforcedId, 'l');
