@@ -116,7 +116,7 @@ export const CLI_RULES: ReadonlyMap<string, StackRule> = new Map([
   rule(Backups.ListStates, {
     response: ({ states, heldServiceIds }, scope) =>
       withOwnership(scope, (own) => ({
-        heldServiceIds: heldServiceIds.filter((id) => own.hasService(id)),
+        heldServiceIds: heldServiceIds.filter((id) => scope.hasService(id)),
         states: states
           .filter(({ name }) => own.hasVolume(name))
           .map(({ recordId, hookOperationId, hookError }) =>
