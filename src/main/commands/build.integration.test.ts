@@ -255,12 +255,15 @@ x-skein: { stacks: { shop: {}, shop-pr-*: {} } }
 services:
   web: { build: { dockerfile_inline: FROM registry.test/base }, image: registry.test/web }
   tool: { build: { target: tool, additional_contexts: ["lib=docker-image://registry.test/base"] } }
-  base: { build: ., image: registry.test/base }
+  base: { build: { additional_contexts: ["old=docker-image://registry.test/base"] }, image: registry.test/base }
   job: { image: "registry.test/web:latest" }
   old: { image: "registry.test/web:1" }`);
-  await run('build', '-c', file, '--stack=shop-pr-1', '--push');
-  const calls = docker.takeCalls(/^(?:build|push|tag) /).join('\n');
-  assert.doesNotMatch(calls, /^(?:push|tag) .*registry|--tag=registry/m);
+  const pulled = { Id: 'a', Os: 'linux', Architecture: 'amd64', RepoDigests: ['base@sha256:a'] };
+  docker.write('listed', 'registry.test/base:latest\n');
+  docker.write('tag-registry.test_base_latest', JSON.stringify(pulled));
+  await run('build', '-c', file, '--stack=shop-pr-1', '--push', '--pull');
+  const calls = docker.takeCalls(/^(?:build|pull|push|tag) /).join('\n');
+  assert.doesNotMatch(calls, /^(?:pull|push|tag) .*registry|--tag=registry/m);
   const base = 'docker-image://shop-pr-1-base:latest';
   assert.match(calls, new RegExp(`--tag=shop-pr-1-web:.*=registry.test/base:latest=${base}`));
   assert.match(calls, new RegExp(`--tag=shop-pr-1-tool:.*=lib=${base}`));
@@ -299,6 +302,20 @@ test('--no-build uses the last build, or keeps the deployed image', async (t) =>
   rmSync(join(directory, 'docker/tag-shop-web_latest'));
   assert.match((await deploy(WEB, '--no-build')).stderr, /service web keeps its image/);
   assert.deepEqual([await service(), docker.takeCalls(/^build/)], [deployed, []]);
+});
+
+test('[MNG263] --no-build refuses only an image that was built for other listed stacks alone', async (t) => {
+  const { run, write, deploy } = await setUp(t);
+  const plain = 'services: { web: { build: ., image: app, pull_policy: build } }';
+  const listed = `x-skein: { stacks: { shop: {}, shop-staging: {} } }\n${plain}`;
+  const build = (text: string, stack: string) => run('build', '-c', write(text), '--stack', stack);
+  await build(plain, 'other');
+  await deploy(listed, '--no-build');
+  await build(listed, 'shop-staging');
+  await assert.rejects(deploy(listed, '--no-build'), /was built for stack shop-staging\./);
+  await deploy(plain, '--no-build');
+  await build(listed, 'shop');
+  await deploy(listed, '--no-build');
 });
 
 test('[CHG27] --no-build fails if Docker does not answer, but needs no Docker', async (t) => {

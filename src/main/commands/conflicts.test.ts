@@ -1,5 +1,6 @@
 /** Commands that read an object and write it back, while another client or the leader writes it too. */
 import assert from 'node:assert/strict';
+import { Interface } from 'node:readline/promises';
 import { describe, test, type TestContext } from 'node:test';
 import { containerOf, withContainer, withTask } from '../../shared/spec/edit.ts';
 import { LISTS } from '../../shared/spec/lists.ts';
@@ -90,6 +91,25 @@ describe('a version conflict', () => {
     );
     const { stderr } = await run('service:update', ['-d', ...START_FIRST, 'web']);
     assert.match(stderr, ONE_WARNING);
+  });
+
+  test('[CHG21] in a terminal, "no" changes nothing, and a retry asks only about a new danger', async (t) => {
+    await createWeb('--mount', VOLUME);
+    for (const stream of [process.stdin, process.stderr]) {
+      const { isTTY } = stream;
+      t.after(() => Object.assign(stream, { isTTY }));
+      stream.isTTY = true;
+    }
+    const answers = ['n', 'y', 'y', 'unused'];
+    t.mock.method(Interface.prototype, 'question', async () => answers.shift() ?? '');
+    const words = ['-d', '--update-order=start-first', '--env-add=B=2', 'web'];
+    await fails('service:update', words, /^cancelled; nothing was changed$/);
+    assert.deepEqual(container().env, []);
+    const mounts = [VOLUME, 'source=more,target=/more'].flatMap((each) => LISTS.mounts.read(each));
+    const addMount = editWeb((spec) => withContainer(spec, { mounts }));
+    interfere(t, addVariable('A=1'), addMount);
+    await run('service:update', words);
+    assert.deepEqual([container().env, answers], [['A=1', 'B=2'], ['unused']]);
   });
 
   test('service update gives up after ten attempts', async (t) => {

@@ -2,12 +2,17 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { fileVolumeName } from '../../../shared/model/data/file-volumes.ts';
 import { Code, RpcError } from '../../../shared/rpc/errors.ts';
 import {
   CreateBackupResponse,
   DrillProgress,
   ListBackupsResponse,
 } from '../../../shared/wire/gen/backups.ts';
+import { Service } from '../../../shared/wire/gen/objects.ts';
+import { ListNamedVolumesResponse } from '../../../shared/wire/gen/volumes.ts';
+import { awaitFirstWrites } from '../../cli/backup/first-writes.ts';
+import { withCluster } from '../../cli/connection.ts';
 import { FakeTerminal, openControlSocket } from '../../cli/testing/control-socket.ts';
 import { implement } from '../../cluster/rpc/service.ts';
 import { nodeWithDocker, runAnonymous } from '../testing/anonymous-stack.ts';
@@ -38,6 +43,38 @@ test('[ANON15] a backup waits for the report of a first write, and names what it
   assert.deepEqual(counts, [2]);
   assert.match(stderr, /some replicas of service shop_cache is not in this backup/);
   assert.doesNotMatch(stderr, /shop_db/);
+});
+
+test('[BIND42] a backup waits for a first write only while a file that is data has no volume', async () => {
+  const volumes = ['./a', './b'].map((file) => ({ name: fileVolumeName('shop', file) }));
+  const listed = implement('Volumes', {
+    ListNamedVolumes: () => ListNamedVolumesResponse.create({ volumes }),
+  });
+  await using own = await openControlSocket({ hasVolumes: false, services: [listed] });
+  for (const [files, waits] of [
+    [['rw,state:./a', 'rw,state:./new'], true],
+    [['rw,state:./a', 'rw,state:./b'], false],
+    [['ro,state:./new'], false],
+    // Without the label of shared files, each task has its own copy (BIND45).
+    [['rw:./new'], false],
+  ] as const) {
+    const services = files.map((file) => {
+      const value = {
+        labels: { 'com.skein.file./f': file },
+        secrets: [{ target: { case: 'file', value: { name: '/f' } } }],
+      } as const;
+      const annotations = { labels: { 'com.docker.stack.namespace': 'shop' } };
+      const task = { runtime: { case: 'container', value } } as const;
+      const mode = { case: 'replicated', value: { replicas: 1n } } as const;
+      return Service.create({ spec: { annotations, mode, task } });
+    });
+    let hasWaited = false;
+    const wait = async (): Promise<void> => void (hasWaited = true);
+    await withCluster(own.path, (cluster) =>
+      awaitFirstWrites({ ...cluster, clock: { ...cluster.clock, sleep: wait } }, services),
+    );
+    assert.equal(hasWaited, waits, files.join(' '));
+  }
 });
 
 test('[ANON17] an anonymous volume is shown and found by its service and path', async () => {

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
-import { mkdir, mkdtemp, mkdtempDisposable, rm } from 'node:fs/promises';
+import { mkdir, mkdtemp, mkdtempDisposable, rm, symlink } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
@@ -181,6 +181,22 @@ test('[CHG11] [CHG12] a release has the commit of its image, and an older one is
     (await deploy(1, '--yes')).stderr,
     /shop_web runs commit \w{7}, which this checkout lacks/,
   );
+});
+
+test('[CHG25] a tracked file does not excuse the loss of a variable that came from this machine too', async (t) => {
+  await using project = await openProject(socket);
+  const web = 'image: web, deploy: { replicas: 0 }, env_file: [app.env, local.env, link.env]';
+  const deploy = () => project.deploy(`services: { web: { ${web} } }`, '--detach', 'mixed');
+  const files = { app: 'BOTH=1\nOF_SHELL=1\nTRACKED=1', local: 'BOTH=2', target: 'LINKED=1' };
+  for (const [name, text] of Object.entries(files)) await project.write(`${name}.env`, text);
+  await symlink('target.env', join(project.path, 'link.env'));
+  for (const words of [['init'], ['add', 'app.env', 'link.env']])
+    execFileSync('git', words, { cwd: project.path, stdio: 'pipe' });
+  t.after(() => delete process.env['OF_SHELL']);
+  process.env['OF_SHELL'] = '2';
+  await deploy();
+  for (const name of Object.keys(files)) await project.write(`${name}.env`, 'KEPT=1');
+  await assert.rejects(deploy(), /loses BOTH, LINKED, OF_SHELL, [a-z]/);
 });
 
 test('[CHG25] a variable that a tracked file or the cluster has lost is no danger, unlike one of an untracked file', async () => {

@@ -627,6 +627,33 @@ test("[MNG261] .env belongs to the entries that name it, or to the stack with th
   }
 });
 
+test('[MNG233] [MNG260] [KEYF2] a pipe has an owner, a preview inherits nothing, and a refused file is not taken from its owner', async (t) => {
+  const { path, write, diff, usersOf, compose } = await enterAll(t);
+  const db = 'image: db, env_file: a.env';
+  await write('compose.yaml', composeFile({ stacks: ALL_THREE, db }).replace('name: shop\n', ''));
+  assert.equal(await usersOf('a.env'), 'shop-staging');
+  execFileSync('mkfifo', ['pipe']);
+  await compose('volumes: ["./pipe:/key"]');
+  await write('staging.yaml', 'secrets: { a: { file: pipe }, b: { file: absent.key } }');
+  await assert.rejects(diff('shop'), /belongs to shop-staging\./);
+  await compose('user: a');
+  const options = { cluster: () => assert.fail(), fetch: 'needed' } as const;
+  const flags = { profile: [], strict: false };
+  const { project } = await desiredStack('shop', flags, new FakeTerminal(), options);
+  const keys = await keyFilesOf(project, path);
+  assert.deepEqual(
+    keys.map((key) => basename(key.path)),
+    ['pipe'],
+  );
+  await write('staging.yaml', 'services: { db: { env_file: .env } }');
+  await compose('env_file: .env', '', STACKS);
+  await diff('shop');
+  await write('staging.yaml', 'services: {}');
+  await write('.env', 'COMPOSE_PROFILES=a');
+  await compose('env_file: .env');
+  await diff('shop-staging');
+});
+
 test("[MNG260] another stack's files may be missing, but not invalid", async (t) => {
   const { write, diff, compose } = await enterAll(t);
   await compose('user: a', '', STACKS);

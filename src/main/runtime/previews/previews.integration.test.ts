@@ -12,13 +12,15 @@ import { configOf } from '../../../../test/support/stored-images.ts';
 import { until } from '../../../../test/support/until.ts';
 import { RUNS_LONG } from '../../../../test/support/long.ts';
 import { inPreview } from '../../../shared/client/previews.ts';
+import { diskPlugin } from '../../../shared/model/nodes/disk-space.ts';
+import { CAUSE_WORDS } from '../../../shared/model/tasks/task-cause.ts';
 import { RpcError } from '../../../shared/rpc/errors.ts';
 import type { CallOptions, Method, ServiceName } from '../../../shared/rpc/service.ts';
 import { containerOf, withContainer } from '../../../shared/spec/edit.ts';
 import { stackOf } from '../../../shared/stack/labels.ts';
 import { SERVICES } from '../../../shared/wire/gen/services.ts';
 import { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
-import { MountType, NodeRole } from '../../../shared/wire/gen/types.ts';
+import { MountType, NodeRole, TaskState } from '../../../shared/wire/gen/types.ts';
 import { VolumeMode, VolumeRecord } from '../../../shared/wire/gen/volume_records.ts';
 import { WatchActionKind } from '../../../shared/wire/gen/watch.ts';
 import { CHECK } from '../../workloads/releases/stored.ts';
@@ -28,8 +30,11 @@ import { FakeTerminal } from '../../cli/testing/control-socket.ts';
 import { Channel } from '../../cluster/rpc/client.ts';
 import { isServiceName } from '../../cluster/rpc/relay-routes.ts';
 import { COMMANDS } from '../../commands/index.ts';
+import { silentLog } from '../../log.ts';
 import { PREVIEWS } from '../../workloads/previews/stored.ts';
+import { Disks } from '../../workloads/telemetry/disks.ts';
 import { volumeRecords } from '../../workloads/volumes/stored.ts';
+import { WorkerMonitoring } from '../node/worker/monitoring.ts';
 
 process.env['DOCKER_SERVICE_PREFER_OFFLINE_IMAGE'] = '1';
 
@@ -119,10 +124,14 @@ async function answersOf(channel: Channel, request: object, preview: string | un
   return answers;
 }
 
-const logging = (each: ServiceSpec, options: Record<string, string>): ServiceSpec =>
+const logging = (
+  each: ServiceSpec,
+  options: Record<string, string>,
+  name = 'json-file',
+): ServiceSpec =>
   ServiceSpec.create({
     ...each,
-    task: { ...each.task, logDriver: { name: 'json-file', options } },
+    task: { ...each.task, logDriver: { name, options } },
   });
 
 test('previews', async (t) => {
@@ -344,6 +353,9 @@ test('previews', async (t) => {
       ...[{ 'max-size': '11m' }, { 'max-size': '-1' }, { 'max-file': '4' }].map(
         (options) => [logging(spec, options), /"logging: !reset null"/] as const,
       ),
+      [logging(spec, { 'max-size': '1m', env: 'PASSWORD' }), /"logging: !reset null"/],
+      [logging(spec, { 'max-file': '0' }), /"logging: !reset null"/],
+      [logging(spec, {}, 'syslog'), /"logging: !reset null"/],
       [
         withContainer(spec, { secrets: containerOf(stored('shop_web').spec).secrets }),
         /the secret shop_key/,
@@ -501,4 +513,34 @@ test('previews', async (t) => {
       assert.match(await deploy(stack), /nothing to change/);
     },
   );
+});
+
+test("[PRV28] a node's reading of its disks holds a preview's task, and lets it start again", async (t) => {
+  await using directory = await mkdtempDisposable(join(tmpdir(), 'skein-previews-'));
+  // A node with simulated tasks reads no disks by itself.
+  const disks = new Disks({ directory: directory.path, engineSocket: undefined, log: silentLog });
+  const watch = t.mock.method(disks, 'watch', async () => new DisposableStack());
+  t.mock.method(WorkerMonitoring.prototype, 'start', async function (this: WorkerMonitoring) {
+    this.disks = disks;
+  });
+  const nodes = new Nodes(directory.path, STEADY_LEADER);
+  await using running = new AsyncDisposableStack();
+  running.defer(() => nodes.stop('a'));
+  const { store } = (await nodes.start('a')).manager ?? assert.fail();
+  await nodes.becomes('a', NodeRole.MANAGER);
+  const [, onRead = assert.fail()] = watch.mock.calls[0]?.arguments ?? [];
+  onRead([diskPlugin({ kind: 'docker', full: true })]);
+
+  using admin = connect(nodes.socket('a'));
+  const stack = 'shop-pr-1';
+  const record = { stack, pattern: PATTERN, createdAt: { seconds: 1, nanos: 0 } };
+  await store.update((tx) => PREVIEWS.create(tx, stack, record));
+  const mode = { case: 'replicated', value: { replicas: 1n } } as const;
+  await admin.control.CreateService({ spec: { ...specOf(stack), mode } });
+  const status = async () => (await admin.control.ListTasks({})).tasks[0]?.status;
+  await until('the task waits for room', TIMEOUT_MS, async () =>
+    (await status())?.err.startsWith(CAUSE_WORDS.diskFull),
+  );
+  onRead([diskPlugin({ kind: 'docker', full: false })]);
+  await until('it runs', TIMEOUT_MS, async () => (await status())?.state === TaskState.RUNNING);
 });

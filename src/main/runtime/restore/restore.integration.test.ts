@@ -16,6 +16,7 @@ import { after, before, describe, test } from 'node:test';
 import { Config } from '@oclif/core';
 import { until } from '../../../../test/support/until.ts';
 import { Webhook } from '../../../../test/support/webhook.ts';
+import { readStack } from '../../../shared/stack/in-memory.ts';
 import type { Cluster } from '../../../shared/wire/gen/objects.ts';
 import { BackupHeader } from '../../../shared/wire/gen/operations.ts';
 import { NodeSpecAvailability } from '../../../shared/wire/gen/specs.ts';
@@ -25,16 +26,21 @@ import {
   VolumeRecord,
   VolumeRecordState,
 } from '../../../shared/wire/gen/volume_records.ts';
+import { apply, connect, deployStack, planDeploy } from '../../api.ts';
 import { realEnv } from '../../env.ts';
 import { silentLog } from '../../log.ts';
 import { Node } from '../node/node.ts';
 import { Channel } from '../../cluster/rpc/client.ts';
 import { StoredBackupTarget } from '../../../shared/wire/gen/backups.ts';
+import { isSurvivorOf } from '../../workloads/volumes/backups/held-services.ts';
+import { holdBackups } from '../../workloads/volumes/backups/hold.ts';
 import { putTarget } from '../../workloads/volumes/backups/stored.ts';
 import { BackupFile, writeBackup } from '../../cluster/backup/backup-file.ts';
 import { BackupError } from '../../cluster/backup/records.ts';
 import { volumeRecords } from '../../workloads/volumes/stored.ts';
+import { recoveryItems } from '../../cli/cluster-file/recovery.ts';
 import { FakeTerminal } from '../../cli/testing/control-socket.ts';
+import { BackupRestoreCommand } from '../../commands/backup/restore.ts';
 import { BackupResumeCommand } from '../../commands/backup/resume.ts';
 import { ClusterCaCommand } from '../../commands/cluster/ca.ts';
 import { ClusterRestoreCommand } from '../../commands/cluster/restore.ts';
@@ -69,6 +75,14 @@ const clusterOf = ({ manager }: Node): Cluster =>
 
 const desiredIn = async (channel: Channel): Promise<TaskState[]> =>
   (await channel.service('Control').ListTasks({})).tasks.map((each) => each.desiredState);
+
+/** The commands that `cluster apply` would leave to the user. */
+async function leftoversAt(socket: string): Promise<string[]> {
+  using cluster = connect(socket);
+  const survey = { members: [], blank: [], unreachable: [] };
+  const items = await recoveryItems(cluster, survey, { nodes: [], silent: [], pools: new Map() });
+  return items.flatMap((item) => (item.kind === 'leftover' ? item.commands : []));
+}
 
 describe('restore', () => {
   let directory: string;
@@ -191,8 +205,10 @@ describe('restore', () => {
     });
     await node.manager?.store.update((tx) => putTarget(tx, { ...target, secretId: 's' }));
     assert.deepEqual(await isReadOnly(), [true]);
+    assert.deepEqual(await leftoversAt(`${stateDir}.sock`), ['skein backup resume']);
     assert.deepEqual((await channel.service('Backups').Resume({})).targets, ['vault']);
     assert.deepEqual(await isReadOnly(), [false]);
+    assert.deepEqual(await leftoversAt(`${stateDir}.sock`), []);
 
     // The one of before is a node like any that is lost.
     const { nodes } = await control.ListNodes({});
@@ -250,7 +266,7 @@ describe('restore', () => {
     assert.deepEqual(keys(), ['ana']);
   });
 
-  test('[BAK140] it holds the services, also a task that was waiting for a node, and says so last', async (t) => {
+  test('[BAK140] [BAK141] [BAK142] it holds the services until a deploy or the resume, also a task that was waiting for a node, and says so last', async (t) => {
     const node = await startIn(scratch('busy'));
     t.after(() => node.stop());
     using original = new Channel({ to: 'socket', path: `${scratch('busy')}.sock` });
@@ -259,21 +275,58 @@ describe('restore', () => {
     const spec = { annotations: { name: 'billing' }, task, mode };
     const { service } = await original.service('Control').CreateService({ spec });
     await until('its task waits', WAIT_MS, async () => (await desiredIn(original)).length > 0);
+    const compose = 'services: { web: { image: web, deploy: { replicas: 0 } } }';
+    const desired = readStack({ name: 'shop', files: { 'compose.yaml': compose } });
+    using busy = connect(`${scratch('busy')}.sock`);
+    await apply(busy, await planDeploy(busy, desired));
+    const { store } = node.manager ?? assert.fail();
+    const webId = store.view((view) => view.services.byName('shop_web')?.id) ?? assert.fail();
+    // An earlier restore's hold, whose name sorts last, has no node of this backup.
+    await store.update((tx) => holdBackups(tx, 'z'.repeat(25), { services: [{ id: webId }] }));
     await writeFrom(original.service('Operations').Backup({}), scratch('busy.backup'));
     const config = await Config.load(join(import.meta.dirname, '../../../..'));
-    const words = [scratch('busy.backup'), '--state-dir', scratch('held')];
-    const terminal = new FakeTerminal();
-    await Object.assign(new ClusterRestoreCommand(words, config), { terminal }).run();
-    assert.match(terminal.stdout, /start on new servers only at "skein backup resume".*\n$/);
+    async function printed(
+      Command:
+        | typeof ClusterRestoreCommand
+        | typeof BackupRestoreCommand
+        | typeof BackupResumeCommand,
+      ...words: string[]
+    ): Promise<string> {
+      const terminal = new FakeTerminal();
+      await Object.assign(new Command(words, config), { terminal }).run();
+      return terminal.stdout;
+    }
+    const restoreTo = (name: string, ...flags: string[]) =>
+      printed(
+        ClusterRestoreCommand,
+        scratch('busy.backup'),
+        '--state-dir',
+        scratch(name),
+        ...flags,
+      );
+    const lastLine = /start on new servers only at "skein backup resume".*\n$/;
+    assert.match(await restoreTo('held'), lastLine);
+    assert.doesNotMatch(await restoreTo('resumed', '--resume-backups'), lastLine);
+    assert.match(await restoreTo('as-json', '--format=json'), /^\{.*\}\n$/s);
 
     const restored = await startIn(scratch('held'));
     t.after(() => restored.stop());
     await restored.ready;
-    using channel = new Channel({ to: 'socket', path: `${scratch('held')}.sock` });
-    const backups = channel.service('Backups');
-    assert.deepEqual((await backups.ListStates({})).heldServiceIds, [service?.id]);
+    const path = `${scratch('held')}.sock`;
+    using channel = new Channel({ to: 'socket', path });
+    const held = async () => (await channel.service('Backups').ListStates({})).heldServiceIds;
+    assert.deepEqual(new Set(await held()), new Set([service?.id, webId]));
+    assert.ok(restored.manager?.store.view((view) => isSurvivorOf(view, webId, node.nodeId)));
+    using cluster = connect(path);
+    await deployStack(cluster, desired, { isDetached: true });
+    assert.deepEqual(await held(), [service?.id]);
     assert.deepEqual(await desiredIn(channel), [TaskState.READY]);
-    assert.equal((await backups.Resume({})).resumedServices, true);
+    assert.deepEqual(await leftoversAt(path), ['skein backup resume']);
+    // Otherwise --lost waits until that node is down.
+    await cluster.control.RemoveNode({ nodeId: node.nodeId, force: true });
+    assert.match(await printed(BackupRestoreCommand, '--socket', path, '--lost'), lastLine);
+    assert.match(await printed(BackupResumeCommand, '--socket', path), /services now start/);
+    assert.doesNotMatch(await printed(BackupRestoreCommand, '--socket', path, '--lost'), lastLine);
     await until('the task may start', WAIT_MS, async () =>
       (await desiredIn(channel)).includes(TaskState.RUNNING),
     );

@@ -1,13 +1,14 @@
 /** The problems and the metrics of volumes, in virtual time. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { withEngineOutage } from '../../../../shared/model/nodes/engine-outage.ts';
 import { NODE_MESSAGE } from '../../../../shared/model/nodes/node-status.ts';
 import { durationOf, timestampOf } from '../../../../shared/model/time.ts';
 import { CANCELED } from '../../../../shared/model/data/volume-moves.ts';
 import { StoredBackupTarget } from '../../../../shared/wire/gen/backups.ts';
 import { Node, Service } from '../../../../shared/wire/gen/objects.ts';
 import { NodeSpecAvailability } from '../../../../shared/wire/gen/specs.ts';
-import { MountType, NodeStatusState } from '../../../../shared/wire/gen/types.ts';
+import { MountType, NodeDescription, NodeStatusState } from '../../../../shared/wire/gen/types.ts';
 import {
   type VolumeFailure,
   VolumeMode,
@@ -141,6 +142,36 @@ test('[PRB102] failed copies name the group of their volumes, if there is one', 
     ['copy-failed', 'v'],
     ['copy-failed', 'v'],
   ]);
+});
+
+test('[LEASE20] [PRB102] the volumes of a running writer on a node that is down have one problem, which names what is away', async () => {
+  const lab = await new Lab().begin();
+  await lab.mount(['shop_db', 'shop_files']);
+  await lab.record({
+    users: [{ service: 'db', slot: 1 }],
+    lease: { homeId: 'a', writerRuns: true },
+    failoverObstacle: { error: 'no copy', since: lab.now },
+  });
+  await lab.write((tx) => {
+    const { value } = volumeRecords.get(tx, 'v') ?? assert.fail();
+    volumeRecords.create(tx, 'w', { ...value, name: 'shop_files', source: 'shop_files' });
+  });
+  assert.deepEqual(await lab.after(0), []);
+  const plain = NodeDescription.create({ hostname: 'a' });
+  for (const [program, description] of [
+    ['Skein', plain],
+    ['Docker', withEngineOutage(plain, { reason: 'it hangs', isLost: true })],
+  ] as const) {
+    const status = { state: NodeStatusState.DOWN };
+    await lab.write((tx) =>
+      tx.nodes.update(Node.create({ ...tx.nodes.get('a'), status, description })),
+    );
+    assert.match((await lab.after(1)).join(), new RegExp(`until ${program} works there again`));
+    assert.deepEqual(
+      lab.source.read().found.map(({ code, group }) => `${code} ${group}`),
+      ['standby-stale v', 'standby-stale v'],
+    );
+  }
 });
 
 test("[ANON17] a problem has an anonymous volume's service and path, and its command has the name", async () => {

@@ -354,6 +354,10 @@ test('[BIND17] a written file is a problem if its stack has backups or copies', 
     await lab.track({ stack });
     assert.match(await fileProblems(lab), expected);
   }
+  // Only the stack's own block gives a file a volume (BIND42).
+  const lab = await Lab.with({ backup: DAILY });
+  await lab.track({ stack: 'shop' });
+  assert.match(await fileProblems(lab, inWalMode), listed);
 });
 
 test('[BIND17] a file is no problem if it is unwritten, read-only or may be lost', async () => {
