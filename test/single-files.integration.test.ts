@@ -31,7 +31,7 @@ import { keptVersionsOf, OWNER_LABEL } from '../src/shared/model/data/mount-labe
 import { containerOf, withTask } from '../src/shared/spec/edit.ts';
 import { TaskState } from '../src/shared/wire/gen/types.ts';
 import { FileCopy } from '../src/shared/wire/gen/mounts.ts';
-import { Node, Task } from '../src/shared/wire/gen/objects.ts';
+import { Network, Node, Task } from '../src/shared/wire/gen/objects.ts';
 import { ManagerFeatures } from '../src/shared/wire/gen/operations.ts';
 import { writeFileMounts } from '../src/workers/tasks/executors/docker/file-mounts.ts';
 import { KeptFiles } from '../src/workers/tasks/executors/docker/kept-files.ts';
@@ -465,6 +465,20 @@ test('[MNG53] only a change that newly puts the writers of a file on several nod
     await other.deploy({ ...MOUNT, deploy: { replicas: 2, labels } }),
     /do not share file/,
   );
+});
+
+test("[MNG53] replicas on the host's network get separate copies of a file only with consent", async (t) => {
+  const { checkout, store } = await open(t);
+  const annotations = { name: 'host', labels: { 'com.docker.swarm.predefined': 'true' } };
+  const spec = { annotations, driverConfig: { name: 'host' } };
+  await store.update((tx) => tx.networks.create(Network.create({ id: realEnv.newId(), spec })));
+  const { deploy } = checkout({ f: 'a = 1' });
+  const scale = (replicas: number, more = {}) =>
+    deploy({ ...MOUNT, network_mode: 'host', deploy: { replicas }, ...more });
+  await scale(1);
+  await assert.rejects(scale(2), /dangerous/);
+  await scale(2, { volumes: ['./f:/f:ro'] });
+  await scale(2, { 'x-skein': { bind_mounts: 'unpinned' } });
 });
 
 test('[BIND45] the file of a service from version 0.8 becomes data only with its next change', async (t) => {

@@ -1,6 +1,7 @@
 /** Data that stays on a node while a changed service runs, or may run, without it. */
 import { hasComposeDefaults } from '../../model/compose-defaults.ts';
 import {
+  DATA_LABEL,
   hasSeveralWriters,
   keepsReplicasApart,
   replicasShare,
@@ -99,13 +100,19 @@ const ON_ONE_NODE = /^\s*node\.(?:id|hostname)\s*==/;
 const isOnOneNode = ({ task }: ServiceSpec): boolean =>
   task.placement?.constraints.some((text) => ON_ONE_NODE.test(text)) === true;
 
+/** A deploy gives no data label to a service whose replicas it cannot keep together, as on the host's network. */
+const isLeftToSpread = ({ annotations }: ServiceSpec): boolean =>
+  hasComposeDefaults(annotations) && !(DATA_LABEL in annotations.labels);
+
 /** The writable single files of which a service's replicas get a copy on each node, unless the user has chosen that. */
 const separateFilesOf = (spec: ServiceSpec): readonly DataUse[] =>
   replicasOf(spec) > 1 &&
-  keepsReplicasApart(spec) &&
+  (keepsReplicasApart(spec) || isLeftToSpread(spec)) &&
   bindModeOf(spec) !== 'unpinned' &&
   !isOnOneNode(spec)
-    ? possibleSpecData(spec).filter(({ kind, writes }) => kind === 'file' && writes)
+    ? possibleSpecData(spec).filter(
+        (use) => use.kind === 'file' && use.writes && !replicasShare(spec, use),
+      )
     : [];
 
 /** Also for a file that is not written yet, and so is none of the service's data. */
