@@ -1,7 +1,7 @@
 /** When the check of a change warns, what it suggests, and who may ask. */
 import assert from 'node:assert/strict';
 import { beforeEach, describe, test } from 'node:test';
-import { checkChange, connect, findService, planDeploy } from '../src/main/api.ts';
+import { checkChange, connect, findService, planDeploy, scaleService } from '../src/main/api.ts';
 import { openControlSocket } from '../src/main/cli/testing/control-socket.ts';
 import { run, socket, specOf, useCluster } from '../src/main/commands/testing/typed.ts';
 import { realEnv } from '../src/main/env.ts';
@@ -326,6 +326,18 @@ describe('the check of a change', () => {
         isDangerous ? ['second-writer'] : [],
       );
     }
+  });
+
+  test('[CHG21] the library asks for consent without onWarnings too, and warns despite consent', async () => {
+    await create('db', mountOf('data', '/data'));
+    await runOn('db', ['node1']);
+    using cluster = connect(socket.path);
+    const { id } = await findService(cluster.control, 'db');
+    await assert.rejects(scaleService(cluster, id, 2), /set acceptsDangers/);
+    const warnings: unknown[] = [];
+    const onWarnings = (found: unknown): void => void warnings.push(found);
+    await scaleService(cluster, id, 2, { acceptsDangers: true, onWarnings });
+    assert.match(JSON.stringify(warnings), /volume data/);
   });
 
   test('[CHG14] a job that would run away from its volume gets a warning, once', async () => {

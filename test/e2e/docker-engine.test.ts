@@ -338,8 +338,8 @@ describe('a stock Docker Engine in a Skein cluster', { skip: why ?? false }, () 
     });
 
     // In CI, the Docker executor's own tests check this for Skein's worker.
-    const onlyEngineInCi: typeof longTest = where === 'the stock engine' ? test : longTest;
-    onlyEngineInCi(`${where} gives a task what its spec asks for`, async (t) => {
+    const onlyEngineInCi = where === 'the stock engine' ? test : longTest;
+    void onlyEngineInCi(`${where} gives a task what its spec asks for`, async (t) => {
       const { engine, namespace, node } = hostEntry();
       const { control } = lab.swarm;
       const folder = lab.folder('mounted');

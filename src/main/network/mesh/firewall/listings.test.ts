@@ -80,8 +80,8 @@ test('[FWL1] [FWL4] a rule of nftables that may let a client in raises no alarm'
 
 test('[FWL1] a forward chain blocks no port', () => {
   const counts = ['input', 'forward'].map((hook) => {
-    const chain = `\tchain own {\n\t\ttype filter hook ${hook} priority 0; policy drop;\n\t}\n`;
-    return blockedBy(nftFilters(chain, 'inet host'), PORTS).length;
+    const own = `\tchain own {\n\t\ttype filter hook ${hook} priority 0; policy drop;\n\t}\n`;
+    return blockedBy(nftFilters(own, 'inet host'), PORTS).length;
   });
   assert.deepEqual(counts, [1, 0]);
 });

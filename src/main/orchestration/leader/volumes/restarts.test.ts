@@ -72,6 +72,10 @@ test("[SVC150] a task restarts its slot's last unbroken run of ended tasks with 
     assert.equal(await restarted(earlier), expected, JSON.stringify(earlier));
 });
 
+test("[SVC150] a global service's task restarts the earlier task of its own node", async () => {
+  assert.equal(await restarted([{ slot: 0 }, { slot: 0, nodeId: 'b' }], { slot: 0 }), '0');
+});
+
 test('[SVC150] a job, a read-only container and a task on a Docker Engine restart no task, nor does one that runs already', async () => {
   const inits = [{ jobIteration: {} }, specOf('v1', true), { nodeId: 'engine' }];
   for (const init of inits)
