@@ -46,7 +46,7 @@ const git = (...args: readonly string[]): string =>
 
 const testOf = (body: string): string => `import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import * as code from './code.ts';
+import * as code from "./code.ts";
 test('the code', async () => { ${body} });`;
 
 const OLD = 'export const old = (a: number) => a + 1;\n';
@@ -154,6 +154,18 @@ longTest('an interrupted run prints its report, and leaves nothing behind', asyn
   running.child.kill('SIGINT');
   await assert.rejects(running, { code: 130, stdout: /^0 caught, .* 1 not tried$/m });
   await assertNothingLeft();
+});
+
+longTest('a name may have spaces and any letters, and a syntax error names its file', async (t) => {
+  write({ 'src/a é/code.ts': 'export const sum = (a: number) => a + 1;' });
+  git('add', 'src/a é');
+  t.after(() => git('rm', '-rfq', 'src/a é'));
+  assert.match((await mutate('src/a é')).stdout, /^src\/a é\/code.ts:1: not reached$/m);
+  write({ 'src/a é/code.ts': 'export function broken( {' });
+  await assert.rejects(mutate('src/a é'), {
+    code: 2,
+    stderr: /^cannot mutate src\/a é\/code.ts: /,
+  });
 });
 
 longTest('a wrong argument fails the run with its cause', async () => {

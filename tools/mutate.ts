@@ -1,5 +1,4 @@
 /** `npm run mutate` lists the mistakes in a branch's changed lines that no test catches. See docs/contributing/testing.md. */
-import assert from 'node:assert/strict';
 import { hash } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
@@ -12,17 +11,31 @@ import { importDistances, importersAmong } from './test-runner/changed.ts';
 import { planOf, ROOT, testFiles } from './test-runner/stages.ts';
 import { medianSeconds } from './test-runner/times.ts';
 
+function refuse(message: string): never {
+  console.error(message);
+  process.exit(2);
+}
+
+function orRefuse<T>(what: string, work: () => T): T {
+  try {
+    return work();
+  } catch (error) {
+    refuse(`cannot mutate ${what}: ${Error.isError(error) ? error.message : String(error)}`);
+  }
+}
+
 const text = { type: 'string' } as const;
-const { values, positionals } = parseArgs({
-  options: { base: text, seconds: text, jobs: text, seed: text },
-  allowPositionals: true,
-});
+const options = { base: text, seconds: text, jobs: text, seed: text };
+const { values, positionals } = orRefuse('code', () =>
+  parseArgs({ options, allowPositionals: true }),
+);
 const { base, seconds = '300', jobs = `${availableParallelism()}`, seed = '1' } = values;
-for (const word of [seconds, jobs])
-  assert(/^[1-9]\d{0,5}$/.test(word), `cannot use "${word}": expected a positive whole number`);
+for (const [flag, word] of Object.entries({ seconds, jobs }))
+  if (!/^[1-9]\d{0,5}$/.test(word))
+    refuse(`cannot use "${word}" for --${flag}: expected a positive whole number`);
 // npm runs scripts in the repository's root, and INIT_CWD is where the user typed the command.
 const paths = positionals.map((path) => resolve(process.env['INIT_CWD'] ?? '.', path));
-for (const path of paths) assert(existsSync(path), `cannot mutate ${path}: it does not exist`);
+for (const path of paths) if (!existsSync(path)) refuse(`cannot mutate ${path}: it does not exist`);
 process.chdir(ROOT);
 
 const interrupt = new AbortController();
@@ -34,7 +47,7 @@ const isWanted = (file: string): boolean =>
   !/\/(?:testing|gen)\/|\.(?:test|d)\.ts$/.test(file) &&
   (paths.length === 0 || paths.some((path) => !relative(path, file).startsWith('..')));
 
-const changed = changedLines(base);
+const changed = orRefuse('code', () => changedLines(base));
 const tests = planOf(['--ci', 'unit', 'sim'], testFiles()).flatMap(({ files }) => files);
 const importers = importersAmong(['{src,test}/**/*.ts']);
 
@@ -63,12 +76,14 @@ const probedFiles = new Map<string, string>();
 /** Each file's first mistake, then each file's second, and so on. */
 const rounds: Trial[][] = [];
 for (const file of shuffled([...changed.keys()].filter(isWanted), String)) {
-  const [own, { mistakes, probed }] = [testsOf(file), mistakesIn(file, changed.get(file) ?? [])];
+  const own = testsOf(file);
+  const { mistakes, probed } = orRefuse(file, () => mistakesIn(file, changed.get(file) ?? []));
   probedFiles.set(file, probed);
   for (const [round, mistake] of shuffled(mistakes, ({ diff }) => diff).entries())
     (rounds[round] ??= []).push({ ...mistake, file, untried: new Set(own), runs: 0 });
 }
 const trials = rounds.flat();
+if (trials.length === 0) console.log(`No line to mutate has changed since ${base ?? 'main'}`);
 
 /** Each test's run without a mistake, which shows what it executes. */
 const baselines = new Map<string, Promise<Run>>();

@@ -4,7 +4,7 @@
  */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { readHistory } from './test-runner/history.ts';
+import { HISTORY, readHistory } from './test-runner/history.ts';
 import { LONG_FILES } from './test-runner/long-files.ts';
 import { testFiles } from './test-runner/stages.ts';
 import { RECORDED } from './test-runner/times.ts';
@@ -14,6 +14,11 @@ const runs = Map.groupBy(
   readHistory().filter(({ file, passed, long }) => passed && (!long || LONG_FILES.has(file))),
   ({ file }) => file,
 );
+
+if (runs.size === 0) {
+  console.error(`cannot record the times: ${HISTORY} has no run; run "npm test -- --ci" first`);
+  process.exit(1);
+}
 
 function secondsOf(file: string): number | undefined {
   const times = (runs.get(file) ?? []).map(({ ms }) => ms).toSorted((a, b) => a - b);
@@ -27,3 +32,4 @@ writeFileSync(
   join(import.meta.dirname, 'test-runner/times.json'),
   `${JSON.stringify(table, undefined, 2)}\n`,
 );
+console.log(`Recorded the times of ${runs.size} files`);

@@ -4,7 +4,11 @@ import { ROOT, UsageError } from './stages.ts';
 
 function git(...args: readonly string[]): string {
   const options = { cwd: ROOT, encoding: 'utf8', maxBuffer: Infinity } as const;
-  const { status, stdout, stderr, error } = spawnSync('git', args, options);
+  const { status, stdout, stderr, error } = spawnSync(
+    'git',
+    ['-c', 'core.quotePath=false', ...args],
+    options,
+  );
   if (status === 0) return stdout;
   throw new UsageError(`cannot find the changed files: ${error?.message ?? stderr.trim()}`);
 }
@@ -29,7 +33,8 @@ export function changedLines(base: string = mainBranch()): ReadonlyMap<string, L
   const ranges = new Map<string, LineRange[]>(newPaths().map((path) => [path, [[1, Infinity]]]));
   const format = ['--unified=0', '--no-prefix', '--no-color', '--no-ext-diff', '--find-renames'];
   for (const patch of git('diff', ...format, '--merge-base', base, '--').split(/^diff /m)) {
-    const [, path = ''] = /^\+\+\+ (.*)/m.exec(patch) ?? [];
+    // Git puts a tab after a name that has a space.
+    const [, path = ''] = /^\+\+\+ ([^\t\n]*)/m.exec(patch) ?? [];
     for (const [, first, count = 1] of patch.matchAll(/^@@ \S+ \+([1-9]\d*)(?:,(\d+))?/gm))
       ranges.getOrInsert(path, []).push([Number(first), Number(first) + Number(count) - 1]);
   }

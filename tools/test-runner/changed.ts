@@ -4,7 +4,7 @@ import { dirname, join } from 'node:path';
 import { testsOfAreas } from './areas.ts';
 import { ROOT, stageOf } from './stages.ts';
 
-const IMPORT = /(?:^(?:import|export) (?!type )[^;'=]*|\bimport\(\s*)'(\.[^']+)'/gm;
+const IMPORT = /(?:^(?:import|export) (?!type )[^;'"=]*|\bimport\(\s*)['"](\.[^'"]+)['"]/gm;
 
 /** For each file, the files among `patterns` that import it or start it as a thread. */
 export function importersAmong(patterns: readonly string[]): ReadonlyMap<string, string[]> {
