@@ -117,7 +117,7 @@ export const BUGS: Readonly<Record<string, Bug>> = {
   },
   'unknown-engine-not-answered': {
     what: 'a Docker Engine that joined while a member was away gets no response from it',
-    seed: 10_302,
+    seed: 2072,
     file: 'src/main/cluster/raft/transport/service.ts',
     changes: [
       {

@@ -14,7 +14,7 @@ const REGRESSIONS: readonly (readonly [seed: bigint, found: string])[] = [
   [49n, 'a second manager whose answer to its joining was lost left the first without a majority'],
   [39n, 'a snapshot told of the members of now, whose coming and going was then applied again'],
   [228n, 'a manager that joined Docker Engines refused their snapshot from before it joined'],
-  [10_302n, 'a Docker Engine that had joined while a member was away got no answer from it'],
+  [2072n, 'a Docker Engine that had joined while a member was away got no answer from it'],
   [
     162n,
     'a removed member had an entry that its leader lost, and the last manager was never elected',
