@@ -5,7 +5,6 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { rootOf } from '../../../../test/support/expired.ts';
-import { longTest } from '../../../../test/support/long.ts';
 import { CALL, Nodes, TIMEOUT_MS } from '../../../../test/support/nodes.ts';
 import { until } from '../../../../test/support/until.ts';
 import type { Cluster } from '../../../shared/wire/gen/objects.ts';
@@ -119,7 +118,7 @@ test('[CERT1] an authority outside signs for those who join and renew; what is i
   );
 });
 
-longTest('[CERT2] the root goes from the cluster to an authority outside, and back', async (t) => {
+test('[CERT2] the root goes from the cluster to an authority outside, and back', async (t) => {
   const world = await worldOf(t);
   const one = await world.start('one');
   await one.ready;
