@@ -8,7 +8,7 @@ import { run, runByLines } from './run.ts';
 
 const SHOW = ['cat', '/proc/self/oom_score_adj'] as const;
 
-test("[OOM1] a node lowers its score, unless it has the operator's", () => {
+test('[OOM1] a node lowers its OOM score, unless the operator has set one', () => {
   using directory = mkdtempDisposableSync(join(tmpdir(), 'skein-oom-'));
   const file = join(directory.path, 'oom_score_adj');
   const scores = [0, -900, -1, 200].map((score) => {
@@ -28,7 +28,7 @@ test('[OOM2] a task ranks above its node, unless its spec has a score', () => {
   assert.deepEqual([taskOomScore(-900, -500), taskOomScore(77, 0)], [-900, 77]);
 });
 
-test("[OOM2] helper programs get a task's score, and the same environment and errors", async () => {
+test("[OOM2] an unprotected helper program gets a task's OOM score, and keeps its environment and errors", async () => {
   const options = { timeoutMs: 60_000, isUnprotected: true };
   const [program, file] = SHOW;
   assert.equal(Number(await run(program, [file], options)), taskOomScore());

@@ -73,7 +73,7 @@ for (const place of PLACES) {
   }
 }
 
-test("[EDG20] the task's node has a budget too, and knows the client", () =>
+test("[EDG20] the proxy on a task's node limits the memory of each client whose requests another node forwards", () =>
   check({ place: 'another node', peerLimits: limits }, downloads('HTTP/2')));
 
 test('[EDG20] unread WebSockets count', (t) =>

@@ -74,7 +74,7 @@ test('[VMOV69] only nodes that the constraints allow count, and reservations nee
   assert.match(limited.refusals({}), /lacks the resources or host ports that service db reserves/);
 });
 
-test("[VMOV69] a standby's spare directory and a pool count as they do for the move", async () => {
+test("[VMOV69] a drain's check of free space counts a standby's spare directory and a pool as the move does", async () => {
   const { cluster, setFree, refusals } = await open();
   await setFree(100, 100);
   await cluster.setCopies(1);

@@ -60,7 +60,7 @@ test('[BAK61] a restore is sent again only if it was not stored', async () => {
   await assert.rejects(requests('backup:restore', '-y', restoredBy('first', 'no room')), /no room/);
 });
 
-test("[BAK61] another user's restore is not taken for the lost one", async () => {
+test("[BAK61] a restore whose response was lost with the leader does not take another user's restore for its own", async () => {
   for (const other of [
     { operation: { id: 'other', snapshot: { id: 'b2' } } },
     { ...restoredBy('other'), rewinds: [{ to: timestampOf(2000) }] },

@@ -137,7 +137,7 @@ test("[OOM5] only a service of the host itself changes the host's settings", () 
   assert.equal(serverUnit(), undefined);
 });
 
-test("[OOM6] a unit keeps its administrator's protection, and a missing one is skipped", async () => {
+test('[OOM6] a systemd unit keeps the MemoryLow that its administrator has set, and a missing unit is skipped', async () => {
   const states: Readonly<Record<string, string>> = {
     'docker.service': 'MemoryLow=1073741824\nLoadState=loaded\n',
     'containerd.service': 'MemoryLow=0\nLoadState=not-found\n',

@@ -71,7 +71,7 @@ test('[AGT40] without a leader a task starts again, with its saved configs', asy
   assert.deepEqual(reboot.stoppedTasks(), []);
 });
 
-test("[AGT40] a leader's response ends the wait, and no task starts again", async () => {
+test('[AGT40] after a reboot, a node starts no task by itself once a leader has responded', async () => {
   const { reboot } = await rebooted([taskOf('web')]);
   const decision = reboot.decide('web');
   reboot.cancel();
