@@ -128,7 +128,7 @@ export const BUGS: Readonly<Record<string, Bug>> = {
   },
   'removed-member-outruns-its-leader': {
     what: 'a removed member receives an entry that its leader then loses',
-    seed: 162,
+    seed: 104_216,
     file: 'src/main/cluster/raft/core/raw-node.ts',
     changes: [{ right: 'asks || mayOutrun', wrong: 'asks' }],
   },

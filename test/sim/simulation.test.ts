@@ -16,7 +16,7 @@ const REGRESSIONS: readonly (readonly [seed: bigint, found: string])[] = [
   [228n, 'a manager that joined Docker Engines refused their snapshot from before it joined'],
   [2072n, 'a Docker Engine that had joined while a member was away got no answer from it'],
   [
-    162n,
+    104_216n,
     'a removed member had an entry that its leader lost, and the last manager was never elected',
   ],
 ];
