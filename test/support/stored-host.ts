@@ -68,6 +68,7 @@ const VOLATILE = new Set([
   'sizeBytes',
   'pending',
   'copyError',
+  'open',
 ]);
 
 /** For `JSON.parse`. */
