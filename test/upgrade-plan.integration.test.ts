@@ -34,7 +34,7 @@ const USER = {
 };
 
 longTest(
-  '[MNG98] [MNG99] only the users of a superseded version are updated',
+  '[MNG99] only the users of a superseded version, and commands that get other words, are updated',
   { skip },
   async () => {
     using undo = new Undo();
@@ -56,9 +56,9 @@ longTest(
       }
       const ofOwner = await deployFile(cluster, owner('b'), { name: 'infra' });
       assert.deepEqual([ofOwner.refusals, ofOwner.steps], [[], []]);
-      const { steps, warnings = [] } = await deployFile(cluster, USER);
-      assert.deepEqual(steps.map(({ name }) => name).toSorted(), ['s_config', 's_secret']);
-      assert.equal(warnings.filter((text) => text.startsWith('from its next change')).length, 5);
+      const { steps } = await deployFile(cluster, USER);
+      const updated = ['chain', 'config', 'entry', 'loop', 'report', 'secret'];
+      assert.deepEqual(steps.map(({ name }) => name.slice('s_'.length)).toSorted(), updated);
     });
   },
 );

@@ -1,7 +1,7 @@
 /** What a stack means, as lines that can be compared. */
 import { resolve } from 'node:path';
 import * as v from 'valibot';
-import { withComposeWords } from '../../src/shared/client/deploy/compose/command-words.ts';
+import { withComposeWords } from '../../src/shared/client/deploy/compose/written-settings.ts';
 import { containerOf, withContainer } from '../../src/shared/spec/edit.ts';
 import type { DesiredCluster } from '../../src/shared/stack/cluster-file.ts';
 

@@ -34,7 +34,6 @@ test('[MNG97] a string has the words that Compose gives it', () => {
     assert.deepEqual(composeWords(text), words, text);
 });
 
-const fileWith = (keys: object) => ({ services: { web: { image: 'a', ...keys } } });
 const TEXT = 'sh -c "a \\ b"';
 const [AS_SHELL, AS_COMPOSE] = [
   ['sh', '-c', 'a \\ b'],
@@ -57,23 +56,3 @@ test("[MNG97] a shell's words remain for Swarm's defaults, and for a string that
     const again = await deployFile(cluster, { services });
     assert.deepEqual([again.steps, again.warnings], [[], undefined]);
   }));
-
-for (const [key, field] of [
-  ['command', 'args'],
-  ['entrypoint', 'command'],
-] as const) {
-  test(`[MNG98] the ${key} gets Compose's words with the service's next change`, () =>
-    inCluster(async (cluster) => {
-      await deployFile(cluster, fileWith({ [key]: AS_SHELL }));
-      const kept = await deployFile(cluster, fileWith({ [key]: TEXT }));
-      assert.deepEqual(kept.steps, []);
-      assert.match(String(kept.warnings), new RegExp(`^from its next change, the ${key} of`));
-
-      const next = fileWith({ [key]: TEXT, user: '1' });
-      const changed = await deployFile(cluster, next);
-      assert.match(String(changed.warnings), /^from now on, .* backslash/);
-      assert.deepEqual(containerOf(await storedSpec(cluster, 'web'))[field], AS_COMPOSE);
-      const again = await deployFile(cluster, next);
-      assert.deepEqual([again.steps, again.warnings], [[], undefined]);
-    }));
-}

@@ -158,31 +158,23 @@ test("[MNG65] a proxy's site exposes its ports", () =>
     );
   }));
 
-test("[MNG90] an empty entrypoint removes the image's, but alone it restarts nothing", () =>
+test("[MNG90] an empty entrypoint removes the image's, also as a service's only change", () =>
   inCluster(async (cluster) => {
     const commandOf = async (key: string) => containerOf(await storedSpec(cluster, key)).command;
     const text = { image: 'a', entrypoint: '' };
     await deployFile(cluster, { services: { text, web: { image: 'a', entrypoint: null } } });
     assert.deepEqual([await commandOf('text'), await commandOf('web')], [[''], []]);
-    const deploy = (image: string) =>
-      deployFile(cluster, { services: { text, web: { image, entrypoint: [] } } });
-    const { steps, warnings } = await deploy('a');
-    assert.deepEqual(steps, []);
-    assert.match(String(warnings), /^service s_web still runs its image's entrypoint/);
-    assert.equal((await deploy('b')).warnings, undefined);
+    await deployFile(cluster, { services: { text, web: { image: 'a', entrypoint: [] } } });
     assert.deepEqual(await commandOf('web'), ['']);
   }));
 
-test("[MNG91] a variable without a value unsets the image's, but a service's first one restarts nothing", () =>
+test("[MNG91] a variable without a value unsets the image's, also as a service's only change", () =>
   inCluster(async (cluster) => {
     const deploy = (image: string, environment: object) =>
       deployFile(cluster, { services: { web: { image, environment } } });
     const stored = async () => containerOf(await storedSpec(cluster, 'web')).env;
     await deploy('a', ['EMPTY=']);
-    const { steps, warnings } = await deploy('a', ['EMPTY=', 'B']);
-    assert.deepEqual(steps, []);
-    assert.match(String(warnings), /^service s_web keeps any value that its image has for B;/);
-    assert.match(JSON.stringify(await deploy('b', ['EMPTY=', 'B'])), /env: unset B/);
+    assert.match(JSON.stringify(await deploy('a', ['EMPTY=', 'B'])), /env: unset B/);
     assert.deepEqual(await stored(), ['EMPTY=', 'B']);
     await deploy('b', ['EMPTY=', 'B', 'A']);
     assert.deepEqual(await stored(), ['EMPTY=', 'A', 'B']);

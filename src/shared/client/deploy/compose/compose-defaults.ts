@@ -13,15 +13,13 @@ import { withoutInternalPorts } from './internal-ports.ts';
 import { withPortAddresses } from './port-addresses.ts';
 import { withDomainName, withLinkedNeeds, withStableHostname } from './default-names.ts';
 import { withDefaultRestart, withOneAttempt } from './default-restart.ts';
-import { withComposeWords } from './command-words.ts';
 import { withComposeMounts } from './compose-mounts.ts';
 import type { Draft } from '../draft.ts';
-import { withEmptyEntrypoint } from './empty-entrypoint.ts';
 import { withProxyDefaults, withProxyNetwork } from './socket-readers.ts';
 import { withFileLabels } from './file-labels.ts';
 import { withFixedAddresses } from './fixed-addresses.ts';
 import { withLiteralBraces } from './own-templates.ts';
-import { withUnsetVariables } from './unset-variables.ts';
+import { withComposeWords, withEmptyEntrypoint, withUnsetVariables } from './written-settings.ts';
 
 /** Keeps what the file sets. The task must not depend on the cluster's state, or an unchanged deploy would restart tasks. */
 type Default = (spec: ServiceSpec, draft: Draft) => ServiceSpec;

@@ -27,14 +27,9 @@ const sharesIn = async (cluster: Cluster): Promise<string | undefined> =>
 const warningsOf = ({ warnings = [] }: Plan): string =>
   warnings.filter((text) => text.includes('cpu_shares')).join('\n');
 
-test("[MNG94] cpu_shares applies from a service's next change", () =>
+test('[MNG94] cpu_shares applies when it is added, changed or removed', () =>
   inCluster(async (cluster) => {
-    // What version 0.5 stored for a file with the key.
-    await deployFile(cluster, fileWith({}));
-    const kept = await deployFile(cluster, fileWith({ cpu_shares: 512 }));
-    assert.deepEqual(kept.steps, []);
-    assert.match(warningsOf(kept), /s_web runs without its cpu_shares; .*next change applies it/);
-
+    await deployFile(cluster, fileWith({ user: '1' }));
     const changed = await deployFile(cluster, fileWith({ cpu_shares: 512, user: '1' }));
     assert.ok(
       changed.changes.some(({ details }) => details?.includes('cpu_shares: nothing -> 512')),

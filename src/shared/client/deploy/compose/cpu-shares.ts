@@ -1,4 +1,4 @@
-/** When a deploy applies `cpu_shares`, which version 0.5 ignored, and where it has no effect (MNG94, MNG95). */
+/** Where `cpu_shares` has no effect (MNG95). */
 import { featureRefusal } from '../../../model/features.ts';
 import { workerConstraint } from '../../../model/labels/label.ts';
 import { LABELS } from '../../../model/labels/table.ts';
@@ -14,29 +14,24 @@ import type { ServiceSpec } from '../../../wire/gen/specs.ts';
 import { listText } from '../../consequences/emptied.ts';
 import type { Draft } from '../draft.ts';
 
-/** For comparing with the stored spec, because an unchanged file must restart nothing. */
-export function withStoredCpuShares(
-  spec: ServiceSpec,
-  stored: ServiceSpec | undefined,
-): ServiceSpec {
-  if (!hasCpuShares(spec) || (stored !== undefined && hasCpuShares(stored))) return spec;
-  const { [CPU_SHARES_LABEL]: _, ...labels } = containerLabelsOf(spec.task);
-  return withContainer(spec, { labels });
-}
-
 function refusalOf(spec: ServiceSpec, { current }: Draft): string | undefined {
   const { feature, deployer } = LABELS.cpuShares;
   return current.isRestricted === true && hasAdminCpuShares(spec)
-    ? `a value above ${deployer.max} applies when an admin next changes the service`
+    ? `a value above ${deployer.max} applies when an admin deploys the service`
     : featureRefusal([{ feature, of: 'managers' }], current.managers);
 }
 
 /** Leaves out shares that the managers would refuse, because the file has always deployed. */
-export const withSupportedCpuShares = (
+export function withSupportedCpuShares(
   spec: ServiceSpec,
   stored: ServiceSpec | undefined,
   draft: Draft,
-): ServiceSpec => (refusalOf(spec, draft) === undefined ? spec : withStoredCpuShares(spec, stored));
+): ServiceSpec {
+  if (!hasCpuShares(spec) || refusalOf(spec, draft) === undefined) return spec;
+  if (stored !== undefined && hasCpuShares(stored)) return spec;
+  const { [CPU_SHARES_LABEL]: _, ...labels } = containerLabelsOf(spec.task);
+  return withContainer(spec, { labels });
+}
 
 /** @param planned the cluster's services as the deploy leaves them */
 export function cpuSharesWarnings(
@@ -48,8 +43,8 @@ export function cpuSharesWarnings(
     const spec = planned.find((each) => each.spec.annotations.name === name)?.spec;
     if (spec === undefined) return [];
     if (!hasCpuShares(spec)) {
-      const why = refusalOf(desired, draft) ?? "the service's next change applies it";
-      return `service ${name} runs without its cpu_shares; ${why}`;
+      const why = refusalOf(desired, draft);
+      return why === undefined ? [] : `service ${name} runs without its cpu_shares; ${why}`;
     }
     const ignoring = draft.current.nodes
       .filter(constraintTest(spec.task.placement?.constraints ?? []))
