@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { STACK_LABEL } from '../../../shared/model/stack-names.ts';
-import { CPU_SHARES_LABEL } from '../../../shared/model/tasks/cpu-shares.ts';
 import { isPreviewTask } from '../../../shared/model/tasks/preview-tasks.ts';
 import { Task } from '../../../shared/wire/gen/objects.ts';
 import { PreviewRecord } from '../../../shared/wire/gen/previews.ts';
@@ -13,7 +12,7 @@ test("[PRV27] a node gets a preview's task with the lowest CPU weight and a limi
   await using bench = await Bench.open(['n1']);
   const { sessionId } = await bench.register('n1');
   await bench.write((tx) => PREVIEWS.create(tx, 'p', PreviewRecord.create({ stack: 'shop-pr-1' })));
-  const labels = { [CPU_SHARES_LABEL]: '1024' };
+  const labels = { 'com.skein.cpu-shares': '1024' };
   for (const [id, stack, pidsLimit] of [
     ['unlimited', 'shop-pr-1', -1],
     ['limited', 'shop-pr-1', 5000],
@@ -32,7 +31,7 @@ test("[PRV27] a node gets a preview's task with the lowest CPU weight and a limi
     const container = runtime?.case === 'container' ? runtime.value : assert.fail();
     return [
       task.id,
-      [isPreviewTask(task), container.labels[CPU_SHARES_LABEL], container.pidsLimit],
+      [isPreviewTask(task), container.labels['com.skein.cpu-shares'], container.pidsLimit],
     ];
   });
   assert.deepEqual(Object.fromEntries(sent), {

@@ -1,6 +1,7 @@
 /** Makes the files of a preview ask only for what the manager gives it, and says what that changes (PRV24). */
 import { sizeText } from '../../kit/size-text.ts';
-import { hasCpuShares } from '../../model/tasks/cpu-shares.ts';
+import { LABELS } from '../../model/labels/table.ts';
+import { containerOf } from '../../spec/edit.ts';
 import {
   memoryLimitOf,
   PREVIEW_MEMORY_BYTES,
@@ -18,7 +19,7 @@ function* notesOf(stack: DesiredStack): Iterable<string> {
     yield `in a preview, each task of ${unlimited} may use ${sizeText(PREVIEW_MEMORY_BYTES, 'spaced')} of memory. To change that, set deploy.resources.limits.memory`;
   const reserving = namesOf(({ task }) => task.resources?.reservations !== undefined);
   if (reserving !== '') yield `in a preview, the reservations of ${reserving} are ignored`;
-  const weighted = namesOf(hasCpuShares);
+  const weighted = namesOf((spec) => LABELS.cpuShares.key in containerOf(spec).labels);
   if (weighted !== '') yield `in a preview, the cpu_shares of ${weighted} are ignored`;
   if (
     [stackPolicy, ...volumeProtections].some(

@@ -20,8 +20,7 @@ import { DRAIN_LABEL } from '../networks/port-options.ts';
 import { parseTimerMs } from '../quantities.ts';
 import { START_TIMEOUT_LABEL } from '../readiness.ts';
 import { LABELS } from '../labels/table.ts';
-import { cpuSharesProblem } from '../tasks/cpu-shares.ts';
-import { containerLabelsOf } from '../tasks/host-access.ts';
+import { fieldProblems } from '../labels/field-keys.ts';
 
 /** The first count that a signed 64-bit integer cannot hold. */
 const COUNT_LIMIT = 1n << 63n;
@@ -51,8 +50,8 @@ export function* serviceProblems(spec: ServiceSpec, stored?: Stored): Problems {
   yield* endpointProblems(['endpoint'], spec.endpoint);
   yield* hostAccessProblems(spec);
   yield* socketProblems(spec);
-  const ofShares = cpuSharesProblem(containerLabelsOf(spec.task));
-  if (ofShares !== undefined) yield invalid(['task', 'runtime', 'container', 'labels'], ofShares);
+  for (const text of fieldProblems(spec.task))
+    yield invalid(['task', 'runtime', 'container', 'labels'], text);
   for (const [label, values] of LABEL_VALUES) {
     const value = labels[label];
     if (value === undefined || values.includes(value)) continue;

@@ -1,4 +1,5 @@
 /** Skein's own records on nodes, and the abilities that workers announce as engine labels. */
+import { FIELD_KEYS } from './field-keys.ts';
 import { label } from './label.ts';
 
 export const NODES = {
@@ -18,9 +19,12 @@ export const NODES = {
   joins: label('com.skein.joins', ['engine'], {
     meaning: "`true` on workers that can put a task into another service's namespaces",
   }),
-  appliesCpuShares: label('com.skein.cpu-shares', ['engine'], {
-    meaning: '`true` on workers that apply `cpu_shares`',
-  }),
+  ...Object.fromEntries(
+    FIELD_KEYS.map(({ name, worker }) => [
+      `applies ${name}`,
+      label(worker, ['engine'], { meaning: `\`true\` on workers that apply \`${name}\`` }),
+    ]),
+  ),
   hasHostAccess: label('com.skein.host-access', ['engine'], {
     meaning: '`true` on workers that support host access',
   }),

@@ -1,6 +1,6 @@
 /** The labels that users may set directly. */
+import { FIELD_LABELS } from './field-keys.ts';
 import { label } from './label.ts';
-import { NODES } from './nodes.ts';
 
 export const SETTINGS = {
   bindMounts: label('com.skein.bind-mounts', ['service'], {
@@ -17,14 +17,7 @@ export const SETTINGS = {
     meaning:
       "Whether tasks see [the client's address](../networking/published-ports.md#the-clients-address)",
   }),
-  cpuShares: label('com.skein.cpu-shares', ['container'], {
-    // Docker's default. More would take CPU time from other stacks, and from Skein itself.
-    deployer: { max: 1024 },
-    feature: 'cpu-shares',
-    worker: NODES.appliesCpuShares.key,
-    value: '2 to 262144',
-    meaning: '[`cpu_shares`](placement-rules.md#cpu-shares)',
-  }),
+  ...FIELD_LABELS,
   data: label('com.skein.data', ['service'], {
     deployer: true,
     feature: 'shared-data',

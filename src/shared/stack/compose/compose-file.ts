@@ -14,6 +14,7 @@ import { buildParts, takeBuilds } from './builds.ts';
 import { composeOnlyIn } from './compose-only.ts';
 import { withDirectKeys } from './direct-keys.ts';
 import { asDockerWrites } from './docker-form.ts';
+import { withFieldKeys } from './field-keys.ts';
 import { Files } from './project/files.ts';
 import { lowered } from './lowering.ts';
 import { nameInCluster, networkName } from './objects.ts';
@@ -176,11 +177,8 @@ export function stackOf(loaded: Loaded): DesiredCluster {
     const literal = withBracesAsWritten(spec, outside.relativeBinds, (text) =>
       diagnostics.note(service.place, text),
     );
-    const written = withJoins(withDirectKeys(literal, service, problems), service, {
-      tree,
-      stack,
-      diagnostics,
-    });
+    const direct = withFieldKeys(withDirectKeys(literal, service, problems), service, diagnostics);
+    const written = withJoins(direct, service, { tree, stack, diagnostics });
     return withStackNames(written, service, { tree, stack, diagnostics });
   };
   const desired = desiredOrNotes(

@@ -1,6 +1,6 @@
 /**
- * The one place to add a service key, whether it belongs to Compose or to `x-skein`. The cluster file format is
- * frozen, so a new key needs no entry in its schema. After adding one to `x-skein`, run `npm run schemas`.
+ * The service keys, of Compose or of `x-skein`, that need a function of their own; see also `field-keys.ts`. The cluster
+ * file format is frozen, so a new key needs no entry in its schema. After adding one to `x-skein`, run `npm run schemas`.
  */
 import { LOG_STORE_LABEL } from '../../model/monitoring/log-store.ts';
 import { BIND_LABEL, BIND_MODES } from '../../model/data/node-data.ts';
@@ -15,7 +15,7 @@ import { LISTS } from '../../spec/lists.ts';
 import { EXEC_LABEL } from '../../model/tasks/task-access.ts';
 import { VALUES } from '../../spec/values.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
-import { amount, flag, keys, matching, orNothing, word, written } from '../source/shapes.ts';
+import { amount, flag, keys, matching, word, written } from '../source/shapes.ts';
 import { type Problem, type Tree, treeAt } from '../source/tree.ts';
 import { type DirectKey, directKey } from './direct-key.ts';
 import { HOST_KEYS } from './host-keys.ts';
@@ -23,11 +23,6 @@ import { entriesOf } from './trees.ts';
 import { ROUTES_KEY } from './route-key.ts';
 import { START_TIMEOUT_LABEL, UNHEALTHY_LABEL } from '../../model/readiness.ts';
 import { parseTimerMs } from '../../model/quantities.ts';
-import {
-  CPU_SHARES_EXPECTED,
-  CPU_SHARES_LABEL,
-  isCpuShares,
-} from '../../model/tasks/cpu-shares.ts';
 import { containerOf, withContainer } from '../../spec/edit.ts';
 
 const metrics = keys(
@@ -42,21 +37,9 @@ const timeout = written('a duration such as 90s or 10m', (text) =>
   parseTimerMs(text) === undefined ? undefined : text,
 );
 
-const cpuShares = written(`${CPU_SHARES_EXPECTED}, or 0 for the default`, (text) => {
-  // YAML has other forms of a number, such as 0x200. An empty text is 0.
-  const plain = String(Number(text));
-  return plain === '0' || isCpuShares(plain) ? plain : undefined;
-});
-
 /** By dotted path below the service. A key outside `x-skein` also needs a `rule` row in `keys.ts`. */
 export const DIRECT_KEYS: Readonly<Record<string, DirectKey>> = {
   ...HOST_KEYS,
-  cpu_shares: directKey(orNothing(cpuShares), (writer, shares) => {
-    if (shares === null || shares === '0') return;
-    writer.edit([], (spec) =>
-      withContainer(spec, { labels: { ...containerOf(spec).labels, [CPU_SHARES_LABEL]: shares } }),
-    );
-  }),
   'x-skein.routes': ROUTES_KEY,
   'x-skein.start_timeout': directKey(timeout, (writer, text) =>
     writer.add(LISTS.labels, [[START_TIMEOUT_LABEL, text]]),

@@ -2,6 +2,7 @@
  * Every key of a Compose file's service, and how Skein supports it. A test checks the table in
  * `docs/reference/compose.md` against this one.
  */
+import { FIELD_KEYS } from '../../model/labels/field-keys.ts';
 import { STACK_DATA } from '../schema.ts';
 import { DIRECT_KEYS } from './direct-keys.ts';
 
@@ -127,9 +128,12 @@ export const SERVICE_KEYS: Readonly<Record<string, KeySupport>> = {
   hostname: same('hostname', {
     note: 'May contain [templates](secret-rules.md#templates). See [the default](network-rules.md#names)',
   }),
-  cpu_shares: rule({
-    note: 'Not on Docker Engine nodes. See [CPU shares](placement-rules.md#cpu-shares)',
-  }),
+  ...Object.fromEntries(
+    FIELD_KEYS.map(({ name, page }) => [
+      name,
+      rule({ note: `Not on Docker Engine nodes. See [its rules](${page})` }),
+    ]),
+  ),
   domainname: rule({ note: "Needs Compose's defaults and a Skein node" }),
   platform: rule(
     differs(

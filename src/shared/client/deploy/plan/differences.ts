@@ -23,6 +23,7 @@ import { isPart } from '../../../model/data/sent-archives.ts';
 import { parseStoredImage } from '../../../model/images/stored-images.ts';
 import { withStoredFileLabels } from '../compose/file-labels.ts';
 import { VARIABLES_LABEL } from '../../variables-label.ts';
+import { FIELD_KEYS } from '../../../model/labels/field-keys.ts';
 import { isUserLabel, LABELS } from '../../../model/labels/table.ts';
 
 /** Of a spec's parts, those that say nothing to a reader. */
@@ -52,7 +53,7 @@ const WORDS: ReadonlyMap<string, string> = new Map([
   ['healthcheck.test', 'healthcheck.test'],
   [`labels.${EXPOSED_LABEL}`, 'expose'],
   [`labels.${AWAITED_HEALTHY_LABEL}`, 'awaited as healthy'],
-  [`labels.${LABELS.cpuShares.key}`, 'cpu_shares'],
+  ...FIELD_KEYS.map(({ key, name }) => [`labels.${key}`, name] as const),
   [`labels.${LABELS.unhealthy.key}`, 'x-skein.unhealthy'],
 ]);
 

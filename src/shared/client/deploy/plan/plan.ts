@@ -31,7 +31,7 @@ import { type Consequence, PlannedDeploy } from '../../../wire/gen/consequences.
 import { SharedParts } from '../compose/shared-parts.ts';
 import { planStackPolicy, refuseOmissions } from './stack-policy.ts';
 import { portDangers } from '../warnings/port-dangers.ts';
-import { cpuSharesWarnings } from '../compose/cpu-shares.ts';
+import { fieldWarnings } from '../compose/field-keys.ts';
 
 export type PlanOptions = {
   /** Whether to remove what the stack has and the files do not, or only such services. */
@@ -92,7 +92,7 @@ function draftOf(
     ...networkWarnings(draft, objects.networks, remaining),
     ...lostAddressWarnings(draft, objects.networks, remaining),
     ...platformWarnings(draft),
-    ...cpuSharesWarnings(draft, remaining),
+    ...fieldWarnings(draft, remaining),
   );
   const retired = current.services.filter((each) => draft.runs.retired?.includes(nameOf(each)));
   if (prune !== 'services') planPruning(draft, objects, [...remaining, ...retired]);

@@ -276,7 +276,7 @@ describe('docker', { skip: skip ?? false }, () => {
   });
 
   test('[DOC177] cpu_shares reaches the engine', async (t) => {
-    const { CPUShares: isSupported }: HostInfo = await ownEngine().docker.info();
+    const { CPUShares: isSupported }: { CPUShares?: boolean } = await ownEngine().docker.info();
     if (isSupported !== true) {
       t.skip('the engine has no CPU controller');
       return;

@@ -12,7 +12,6 @@ export type HostInfo = {
   readonly ServerVersion: string;
   readonly NCPU: number;
   readonly CPUSet?: boolean;
-  readonly CPUShares?: boolean;
   readonly DockerRootDir?: string;
   readonly Runtimes?: Readonly<Record<string, unknown>> | null;
   readonly SecurityOptions?: readonly string[] | null;

@@ -38,7 +38,7 @@ import {
   networkSettings,
 } from '../../../../shared/host/docker/network-settings.ts';
 import { isRun } from '../../../../shared/model/services/runs.ts';
-import { CPU_SHARES_LABEL, cpuSharesProblem } from '../../../../shared/model/tasks/cpu-shares.ts';
+import { fieldProblems, fieldsOf } from '../../../../shared/model/labels/field-keys.ts';
 
 const LABEL = 'com.docker.swarm';
 export const NODE_ID_LABEL = `${LABEL}.node.id`;
@@ -84,7 +84,7 @@ export function containerSettings(
     ),
     HostConfig: {
       ...resources(task.spec.resources),
-      ...cpuShares(spec),
+      ...fields(task),
       ...spaces(spec),
       ...hostSettings(spec),
       ...storage(spec, files, api),
@@ -144,10 +144,9 @@ function resources(requirements: ResourceRequirements | undefined): HostConfig {
 }
 
 /** @throws FatalError for a label that is not valid, which a Docker Engine as leader stores unchecked */
-function cpuShares({ labels: own }: ContainerSpec): HostConfig {
-  const problem = cpuSharesProblem(own);
-  if (problem !== undefined) throw new FatalError(problem);
-  return CPU_SHARES_LABEL in own ? { CpuShares: Number(own[CPU_SHARES_LABEL]) } : {};
+function fields({ spec }: Task): HostConfig {
+  for (const problem of fieldProblems(spec)) throw new FatalError(problem);
+  return Object.fromEntries(fieldsOf(spec).map(([{ field }, text]) => [field, Number(text)]));
 }
 
 /** Groups, privileges, process limits and DNS settings. */

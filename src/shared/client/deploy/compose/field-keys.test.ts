@@ -2,7 +2,6 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { withCluster } from '../../../../main/cli/connection.ts';
 import { openControlSocket } from '../../../../main/cli/testing/control-socket.ts';
-import { CPU_SHARES_LABEL } from '../../../model/tasks/cpu-shares.ts';
 import { containerOf, withContainer } from '../../../spec/edit.ts';
 import { readStack } from '../../../stack/in-memory.ts';
 import { Node } from '../../../wire/gen/objects.ts';
@@ -11,6 +10,8 @@ import { plan } from '../plan/plan.ts';
 import { readState } from '../state.ts';
 import type { Plan } from '../steps.ts';
 import { deployFile, storedSpec } from '../testing/compose-project.ts';
+
+const CPU_SHARES_LABEL = 'com.skein.cpu-shares';
 
 async function inCluster(run: (cluster: Cluster) => Promise<void>): Promise<void> {
   await using socket = await openControlSocket();
@@ -70,7 +71,7 @@ test("[MNG95] a deployer's file deploys without shares that need an admin, with 
     };
     const deployer = Object.create(cluster, { tokens: { value: tokens } });
     const high = await deployFile(deployer, fileWith({ cpu_shares: 2048 }));
-    assert.match(warningsOf(high), /runs without its cpu_shares; a value above 1024 .* an admin/);
+    assert.match(warningsOf(high), /runs without its cpu_shares; the value 2048 .* an admin/);
     assert.equal(await sharesIn(cluster), undefined);
 
     await deployFile(cluster, fileWith({ cpu_shares: 2048, user: '1' }));
