@@ -77,6 +77,8 @@ services:
     command: [httpd, -f, -h, /site]
     stop_grace_period: 1s
     cpu_shares: 512
+    cpu_quota: 100000
+    cpu_period: 50000
     configs: [{ source: site, target: /site/index.html }]
     ports: ['18080:80']
     deploy: { placement: { constraints: [node.labels.zone==a] } }

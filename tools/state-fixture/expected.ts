@@ -114,6 +114,8 @@ const EXPECTED = {
     services.some(({ spec }) => containerOf(spec).env.includes('UNSET_IN_FIXTURE')),
   'CPU shares': ({ services }) =>
     services.some(({ spec }) => containerOf(spec).labels['com.skein.cpu-shares'] === '512'),
+  'a CPU quota': ({ services }) =>
+    services.some(({ spec }) => containerOf(spec).labels['com.skein.cpu-quota'] === '100000'),
   'an empty entrypoint': ({ services }) =>
     services.some(({ spec }) => containerOf(spec).command[0] === ''),
   'log options without a driver': ({ services }) =>

@@ -45,8 +45,6 @@ export const IGNORED_KEYS: Readonly<Record<string, RegExp>> = {
   cgroup_parent: /^CgroupParent$/,
   cpu_count: /^CpuCount$/,
   cpu_percent: /^CpuPercent$/,
-  cpu_period: /^CpuPeriod$/,
-  cpu_quota: /^CpuQuota$/,
   device_cgroup_rules: /^DeviceCgroupRules$/,
   mac_address: /^MacAddress$/,
   runtime: /^Runtime$/,

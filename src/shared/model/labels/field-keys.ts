@@ -23,6 +23,10 @@ type Row = {
   readonly ability: string;
   /** Its section in the manual, relative to `docs/reference/`. */
   readonly page: string;
+  /** Set if Docker refuses it beside a CPU limit. */
+  readonly excludesCpus?: true;
+  /** Set if 0.8 ignored it. A file with a value that cannot apply then still deploys, with a warning. */
+  readonly wasIgnored?: true;
 };
 
 const fieldKey = <const Given extends Row>(row: Given) =>
@@ -33,7 +37,34 @@ const fieldKey = <const Given extends Row>(row: Given) =>
     meaning: `[\`${row.name}\`](${row.page})`,
   });
 
+/** Both are in microseconds. They only limit a task, so a deployer may set them. */
+const CPU_QUOTA = {
+  deployer: true,
+  feature: 'cpu-quota',
+  page: 'placement-rules.md#cpu-quota',
+  excludesCpus: true,
+  wasIgnored: true,
+} as const;
+
 export const FIELD_LABELS = {
+  cpuPeriod: fieldKey({
+    ...CPU_QUOTA,
+    name: 'cpu_period',
+    key: 'com.skein.cpu-period',
+    range: [1000, 1_000_000],
+    unset: [0],
+    field: 'CpuPeriod',
+    ability: 'CpuCfsPeriod',
+  }),
+  cpuQuota: fieldKey({
+    ...CPU_QUOTA,
+    name: 'cpu_quota',
+    key: 'com.skein.cpu-quota',
+    range: [1000, 2 ** 44 - 1],
+    unset: [0, -1],
+    field: 'CpuQuota',
+    ability: 'CpuCfsQuota',
+  }),
   cpuShares: fieldKey({
     name: 'cpu_shares',
     key: 'com.skein.cpu-shares',
@@ -63,6 +94,9 @@ export const isValueOf = ({ range: [min, max] }: FieldKey, text: string): boolea
 export const needsAdmin = ({ deployer }: FieldKey, text: string): boolean =>
   deployer !== true && Number(text) > deployer.max;
 
+export const clashesIn = ({ resources }: TaskSpec, row: FieldKey): boolean =>
+  row.excludesCpus === true && (resources?.limits?.nanoCpus ?? 0) > 0;
+
 /** The keys that a task has, with their values. */
 export const fieldsOf = ({ runtime }: TaskSpec): readonly (readonly [FieldKey, string])[] =>
   FIELD_KEYS.flatMap((row) => {
@@ -74,5 +108,7 @@ export function* fieldProblems(task: TaskSpec): Iterable<string> {
   for (const [row, text] of fieldsOf(task)) {
     if (!isValueOf(row, text))
       yield `container label ${row.key}: ${JSON.stringify(text)} is not valid; use ${expectedOf(row)}`;
+    else if (clashesIn(task, row))
+      yield `cannot combine ${row.name} (container label ${row.key}) with a CPU limit: Docker takes only one; remove the other`;
   }
 }

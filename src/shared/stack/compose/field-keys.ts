@@ -1,9 +1,15 @@
 /** Reads the keys of `model/labels/field-keys.ts` into their labels. */
-import { expectedOf, FIELD_KEYS, type FieldKey, isValueOf } from '../../model/labels/field-keys.ts';
+import {
+  clashesIn,
+  expectedOf,
+  FIELD_KEYS,
+  type FieldKey,
+  isValueOf,
+} from '../../model/labels/field-keys.ts';
 import { containerOf, withContainer } from '../../spec/edit.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
 import { orNothing, written } from '../source/shapes.ts';
-import type { Tree } from '../source/tree.ts';
+import type { Problem, Tree } from '../source/tree.ts';
 import type { Diagnostics } from './diagnostics.ts';
 import { entriesOf } from './trees.ts';
 
@@ -17,16 +23,24 @@ const shapeOf = (row: FieldKey) =>
 export function withFieldKeys(
   spec: ServiceSpec,
   service: Tree,
-  { problems }: Diagnostics,
+  diagnostics: Diagnostics,
 ): ServiceSpec {
   const labels = { ...containerOf(spec).labels };
   for (const row of FIELD_KEYS) {
     const entry = entriesOf(service).get(row.name);
     if (entry === undefined) continue;
+    const problems: Problem[] = [];
     const spot = { name: row.name, place: entry.place, problems };
     const value = orNothing(shapeOf(row)).read(entry.value, spot);
-    if (typeof value !== 'number' || row.unset.includes(value)) continue;
-    labels[row.key] = String(value);
+    if (typeof value === 'number' && !row.unset.includes(value)) {
+      if (clashesIn(spec.task, row))
+        problems.push({ ...entry.place, text: `cannot combine "${row.name}" with "cpus"` });
+      else labels[row.key] = String(value);
+    }
+    for (const problem of problems) {
+      if (row.wasIgnored) diagnostics.lost(problem, row.name, problem.text);
+      else diagnostics.wrong(problem, problem.text);
+    }
   }
   return withContainer(spec, { labels });
 }

@@ -87,8 +87,6 @@ const LOST: Readonly<Record<string, string>> = {
   cgroupns_mode: USE_DAEMON,
   cpu_count: USE_RESOURCES,
   cpu_percent: USE_RESOURCES,
-  cpu_period: USE_RESOURCES,
-  cpu_quota: USE_RESOURCES,
   cpu_rt_period: USE_RESOURCES,
   cpu_rt_runtime: USE_RESOURCES,
   device_cgroup_rules: 'list the devices under devices',

@@ -38,6 +38,8 @@ services:
   sidecar:
     image: shop:1
     network_mode: service:db
+    cpu_quota: 25000
+    cpu_period: 50000
     tty: true
   exporter:
     image: exporter

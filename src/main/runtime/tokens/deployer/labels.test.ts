@@ -42,6 +42,8 @@ const PINNED: Readonly<Record<On, readonly string[]>> = {
     'com.skein.volumes-of',
   ],
   container: [
+    'com.skein.cpu-period',
+    'com.skein.cpu-quota',
     'com.skein.cpu-shares=1024',
     'com.skein.domainname',
     'com.skein.expose',

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { withCluster } from '../../../../main/cli/connection.ts';
 import { openControlSocket } from '../../../../main/cli/testing/control-socket.ts';
-import { containerOf, withContainer } from '../../../spec/edit.ts';
+import { containerOf, withContainer, withResources } from '../../../spec/edit.ts';
 import { readStack } from '../../../stack/in-memory.ts';
 import { Node } from '../../../wire/gen/objects.ts';
 import type { Cluster } from '../../cluster.ts';
@@ -105,5 +105,41 @@ test('[MNG96] the reader and the managers refuse invalid CPU shares', () =>
     await assert.rejects(
       cluster.control.CreateService({ spec: withContainer(spec, { labels }) }),
       /"1e3" is not valid; use a whole number from 2 to 262144/,
+    );
+  }));
+
+test('[MNG94] cpu_quota and cpu_period are stored, and named in the plan', () =>
+  inCluster(async (cluster) => {
+    await deployFile(cluster, fileWith({ cpu_quota: -1, cpu_period: 0 }));
+    const file = fileWith({ cpu_quota: 25_000, cpu_period: 50_000 });
+    const { changes } = await deployFile(cluster, file);
+    const lines = changes.flatMap(({ details = [] }) => details);
+    assert.deepEqual(lines.filter((line) => line.startsWith('cpu_')).toSorted(), [
+      'cpu_period: nothing -> 50000',
+      'cpu_quota: nothing -> 25000',
+    ]);
+  }));
+
+test('[MNG95] under an older leader, a file with cpu_quota deploys without it, with a warning', () =>
+  inCluster(async (cluster) => {
+    const older = await deployFile(cluster, fileWith({ cpu_quota: 25_000 }), { isOlder: true });
+    assert.match(String(older.warnings), /runs without its cpu_quota; .*upgrade all managers/);
+    assert.ok(!('com.skein.cpu-quota' in containerOf(await storedSpec(cluster, 'web')).labels));
+  }));
+
+test('[MNG96] a CPU quota that Docker would refuse is a warning in a file, and the managers refuse it', () =>
+  inCluster(async (cluster) => {
+    for (const [keys, cause] of [
+      [{ cpu_quota: 999 }, /"cpu_quota" is ignored; .*from 1000 to/],
+      [{ cpu_quota: 25_000, cpus: 1 }, /"cpu_quota" is ignored; cannot combine .* "cpus"/],
+    ] as const) {
+      const { services, notes } = stackWith(keys);
+      assert.match(JSON.stringify(notes).replaceAll('\\', ''), cause);
+      assert.ok(!('com.skein.cpu-quota' in containerOf(services[0] ?? assert.fail()).labels));
+    }
+    const [spec = assert.fail()] = stackWith({ cpu_quota: 1000, network_mode: 'none' }).services;
+    await assert.rejects(
+      cluster.control.CreateService({ spec: withResources(spec, 'limits', { nanoCpus: 1e9 }) }),
+      /cannot combine cpu_quota .* with a CPU limit/,
     );
   }));

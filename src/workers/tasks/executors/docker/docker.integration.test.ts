@@ -275,16 +275,20 @@ describe('docker', { skip: skip ?? false }, () => {
     assert.match(await readFile(device, 'utf8'), /^from the task\n/);
   });
 
-  test('[DOC177] cpu_shares reaches the engine', async (t) => {
+  test('[DOC177] cpu_shares, cpu_quota and cpu_period reach the engine', async (t) => {
     const { CPUShares: isSupported }: { CPUShares?: boolean } = await ownEngine().docker.info();
     if (isSupported !== true) {
       t.skip('the engine has no CPU controller');
       return;
     }
-    assert.equal((await executor.describe()).engine?.labels['com.skein.cpu-shares'], 'true');
-    await using weighted = make(taskOf({ ...shell('true'), labels: labelsFor('cpu_shares: 512') }));
+    const { engine: described } = await executor.describe();
+    for (const name of ['shares', 'quota', 'period'])
+      assert.equal(described?.labels[`com.skein.cpu-${name}`], 'true', name);
+    const labels = labelsFor('cpu_shares: 512, cpu_quota: 25000, cpu_period: 50000');
+    await using weighted = make(taskOf({ ...shell('true'), labels }));
     await weighted.prepare(go());
-    assert.equal((await inspect(weighted)).HostConfig.CpuShares, 512);
+    const { CpuShares, CpuQuota, CpuPeriod } = (await inspect(weighted)).HostConfig;
+    assert.deepEqual([CpuShares, CpuQuota, CpuPeriod], [512, 25_000, 50_000]);
 
     await using invalid = make(
       taskOf({ ...shell('true'), labels: { 'com.skein.cpu-shares': '1' } }),
