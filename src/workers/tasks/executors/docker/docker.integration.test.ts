@@ -29,7 +29,6 @@ import { refusing } from '../refusing.ts';
 import { dockerExecutor } from './executor.ts';
 import { defaultEngineVersion } from './testing/engine-versions.ts';
 import { IMAGE, OwnEngine, whyNoEngine } from './testing/own-engine.ts';
-import type { HostInfo } from './host-inventory.ts';
 
 const sh = promisify(execFile);
 const LOG = { info: () => undefined, warn: () => undefined };
