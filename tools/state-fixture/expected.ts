@@ -249,6 +249,8 @@ const EXPECTED = {
       .some(({ name, holders }) => name === 'handmade' && holders.length > 0),
   'a chosen mode': ({ resources }) =>
     volumePolicies.among(resources).some(({ isChosen }) => isChosen),
+  'the stack that has deployed a setting': ({ resources }) =>
+    volumePolicies.among(resources).some(({ deployedBy }) => deployedBy['backup'] === 'shop'),
   "a standby copy's position": copyPosition(({ standbys }) =>
     standbys.map(({ position }) => position),
   ),

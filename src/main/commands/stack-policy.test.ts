@@ -65,7 +65,7 @@ const versionOf = (name: string) =>
 
 const endsBackups = (mode: VolumeMode): boolean =>
   socket.store.view((view) =>
-    endsInheritedBackups(view, { name: 'mode_data', mode, dryRun: false }),
+    endsInheritedBackups(view, { name: 'mode_data', mode, dryRun: false, stack: '' }),
   );
 
 const gaps = () =>

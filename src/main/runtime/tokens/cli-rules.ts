@@ -131,6 +131,7 @@ export const CLI_RULES: ReadonlyMap<string, StackRule> = new Map([
         stackPolicies: response.stackPolicies.filter(
           ({ name }) => name === stackPolicyName(own.token.stack),
         ),
+        policies: response.policies.filter(({ name }) => own.hasVolume(name)),
         volumes: response.volumes.filter(
           ({ name, usedBy }) => usedBy.some((user) => own.hasService(user)) || own.hasVolume(name),
         ),

@@ -71,7 +71,7 @@ function governedBy(view: View, name: string): readonly Stored<VolumeRecord>[] {
 }
 
 /** @throws RpcError if these services write to the volume on several machines */
-function refuseScattered(
+export function refuseScattered(
   view: View,
   services: readonly string[],
   name: string,

@@ -9,7 +9,7 @@ import {
 import { isFileVolume } from '../../../shared/model/data/file-volumes.ts';
 import { isSticky } from '../../../shared/model/data/volumes.ts';
 import { stackOf } from '../../../shared/stack/labels.ts';
-import { VolumeSettings } from '../../../shared/wire/gen/volume_records.ts';
+import { VolumeMode, VolumeSettings } from '../../../shared/wire/gen/volume_records.ts';
 import type {
   SetVolumeModeRequest,
   SetVolumeSettingsRequest,
@@ -19,6 +19,7 @@ import type { View } from '../../cluster/store/view.ts';
 import {
   isVolumeOfPreview,
   ownSettingsOf,
+  settingsOf,
   stackOfVolume,
   stackPolicyOf,
   updatePolicy,
@@ -83,9 +84,21 @@ export function changesBackups(view: View, request: SetVolumeSettingsRequest): b
   });
 }
 
+/** Whether the request changes the backups of one volume. */
+export function changesOwnBackups(
+  view: View,
+  { name, settings, drops }: SetVolumeSettingsRequest,
+): boolean {
+  const volume = volumeNamed(view, name);
+  const next = drops
+    ? withInherited(stackPolicyOf(view, volume)?.value, volume, undefined)
+    : settings;
+  return !deepEqual(next?.backup, settingsOf(view, volume)?.backup);
+}
+
 /** Whether the mode takes a volume out of its stack's backups. */
 export function endsInheritedBackups(view: View, { name, mode }: SetVolumeModeRequest): boolean {
-  if (isSticky(mode)) return false;
+  if (mode === VolumeMode.UNSET || isSticky(mode)) return false;
   return volumeRecords.all(view).some(({ value }) => {
     if (value.name !== name && value.source !== name) return false;
     const policy = stackPolicyOf(view, value)?.value;

@@ -2,11 +2,10 @@
 import { policySubject } from '../../model/data/stack-policy.ts';
 import type { DesiredCluster } from '../../stack/cluster-file.ts';
 import type { SharedSource } from '../../stack/variable-uses.ts';
-import type { VolumeProtection } from '../../stack/volume-settings.ts';
+import type { VolumeProtection, VolumeSetting } from '../../stack/volume-settings.ts';
 import type { Consequence } from '../../wire/gen/consequences.ts';
 import type { RoomRequest } from '../../wire/gen/releases.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
-import type { VolumeMode } from '../../wire/gen/volume_records.ts';
 import type { Codec } from '../../wire/runtime.ts';
 import type { RouteBaseline } from '../rollout/route-baseline.ts';
 import type { Finding } from '../consequences/facts.ts';
@@ -100,9 +99,17 @@ export type EncodedSpec = string;
 /** An object that the plan creates has a placeholder as its `id`, in its own step and in later ones. */
 type Target = { readonly name: string; readonly id: string };
 
+type VolumeStep = {
+  /** The leader records that this stack's deploy has made the setting. */
+  readonly stack?: string;
+  /** The step changes only that record. */
+  readonly onlyRecords?: boolean;
+};
+
 export type Step =
-  | ({ readonly op: 'set-volume-settings' } & VolumeProtection)
-  | { readonly op: 'set-volume-mode'; readonly name: string; readonly mode: VolumeMode }
+  | (VolumeStep &
+      VolumeProtection & { readonly op: 'set-volume-settings'; readonly drops?: boolean })
+  | (VolumeStep & VolumeSetting & { readonly op: 'set-volume-mode' })
   | (Target & {
       readonly op: 'create';
       readonly kind: PayloadKind | 'network' | 'service';

@@ -4445,6 +4445,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['holders', 'holders', 10, 'skein.v1.VolumePlace', 'repeated'],
     ['is_chosen', 'isChosen', 11, 'bool', 'optional'],
     ['is_deleted', 'isDeleted', 12, 'bool', 'optional'],
+    ['deployed_by', 'deployedBy', 13, 'map<string,string>', 'map'],
   ],
   'skein.v1.StackCoverage': [
     ['expendable', 'expendable', 1, 'bool', 'optional'],
@@ -4557,6 +4558,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['nodes', 'nodes', 2, 'skein.v1.NodeVolumeAbilities', 'repeated'],
     ['owners', 'owners', 3, 'map<string,string>', 'map'],
     ['stack_policies', 'stackPolicies', 4, 'skein.v1.VolumePolicy', 'repeated'],
+    ['policies', 'policies', 5, 'skein.v1.VolumePolicy', 'repeated'],
   ],
   'skein.v1.ListPoolsRequest': [],
   'skein.v1.PoolOfNode': [
@@ -4588,10 +4590,12 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['name', 'name', 1, 'string', 'optional'],
     ['mode', 'mode', 2, 'skein.v1.VolumeMode', 'optional'],
     ['dry_run', 'dryRun', 3, 'bool', 'optional'],
+    ['stack', 'stack', 4, 'string', 'optional'],
   ],
   'skein.v1.SetVolumeModeResponse': [
     ['changed', 'changed', 1, 'bool', 'optional'],
     ['previous', 'previous', 2, 'skein.v1.VolumeMode', 'optional'],
+    ['rival_hostnames', 'rivalHostnames', 3, 'string', 'repeated'],
   ],
   'skein.v1.AdoptVolumeRequest': [
     ['id', 'id', 1, 'string', 'optional'],
@@ -4628,6 +4632,8 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['dry_run', 'dryRun', 3, 'bool', 'optional'],
     ['parts', 'parts', 4, 'string', 'repeated'],
     ['coverage', 'coverage', 5, 'skein.v1.StackCoverage', 'optional'],
+    ['stack', 'stack', 6, 'string', 'optional'],
+    ['drops', 'drops', 7, 'bool', 'optional'],
   ],
   'skein.v1.SetVolumeSettingsResponse': [
     ['changed', 'changed', 1, 'bool', 'optional'],

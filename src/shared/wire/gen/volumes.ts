@@ -645,9 +645,10 @@ export type ListNamedVolumesResponse = {
   readonly nodes: readonly NodeVolumeAbilities[];
   readonly owners: Readonly<Record<string, string>>;
   readonly stackPolicies: readonly VolumePolicy[];
+  readonly policies: readonly VolumePolicy[];
 };
 
-const KNOWN_ListNamedVolumesResponse: ReadonlySet<number> = new Set([1, 2, 3, 4]);
+const KNOWN_ListNamedVolumesResponse: ReadonlySet<number> = new Set([1, 2, 3, 4, 5]);
 export const ListNamedVolumesResponse: Codec<ListNamedVolumesResponse> = {
   name: 'skein.v1.ListNamedVolumesResponse',
   create(init: Init<ListNamedVolumesResponse> = {}): ListNamedVolumesResponse {
@@ -656,6 +657,7 @@ export const ListNamedVolumesResponse: Codec<ListNamedVolumesResponse> = {
       nodes: (init.nodes ?? []).map((v) => NodeVolumeAbilities.create(v)),
       owners: { ...init.owners },
       stackPolicies: (init.stackPolicies ?? []).map((v) => VolumePolicy.create(v)),
+      policies: (init.policies ?? []).map((v) => VolumePolicy.create(v)),
     };
   },
   encode: (message) => encodeWith(ListNamedVolumesResponse.write, message),
@@ -663,6 +665,12 @@ export const ListNamedVolumesResponse: Codec<ListNamedVolumesResponse> = {
     decodeWith('skein.v1.ListNamedVolumesResponse', ListNamedVolumesResponse.read, bytes),
   write(w: Writer, m: ListNamedVolumesResponse): void {
     let mark = 0;
+    for (let i = m.policies.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      VolumePolicy.write(w, m.policies[i]!);
+      w.close(mark);
+      w.varint(42);
+    }
     for (let i = m.stackPolicies.length - 1; i >= 0; i -= 1) {
       mark = w.length;
       VolumePolicy.write(w, m.stackPolicies[i]!);
@@ -697,6 +705,7 @@ export const ListNamedVolumesResponse: Codec<ListNamedVolumesResponse> = {
     const _nodes: NodeVolumeAbilities[] = [];
     const _owners: Record<string, string> = {};
     const _stackPolicies: VolumePolicy[] = [];
+    const _policies: VolumePolicy[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -726,6 +735,10 @@ export const ListNamedVolumesResponse: Codec<ListNamedVolumesResponse> = {
           _stackPolicies.push(VolumePolicy.read(r, (inner = r.nested(end))));
           r.leave(inner);
           break;
+        case 42:
+          _policies.push(VolumePolicy.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
         default:
           r.skip(tag, KNOWN_ListNamedVolumesResponse);
       }
@@ -735,6 +748,7 @@ export const ListNamedVolumesResponse: Codec<ListNamedVolumesResponse> = {
       nodes: _nodes,
       owners: _owners,
       stackPolicies: _stackPolicies,
+      policies: _policies,
     };
   },
 };
@@ -1186,9 +1200,10 @@ export type SetVolumeModeRequest = {
   readonly name: string;
   readonly mode: VolumeMode;
   readonly dryRun: boolean;
+  readonly stack: string;
 };
 
-const KNOWN_SetVolumeModeRequest: ReadonlySet<number> = new Set([1, 2, 3]);
+const KNOWN_SetVolumeModeRequest: ReadonlySet<number> = new Set([1, 2, 3, 4]);
 export const SetVolumeModeRequest: Codec<SetVolumeModeRequest> = {
   name: 'skein.v1.SetVolumeModeRequest',
   create(init: Init<SetVolumeModeRequest> = {}): SetVolumeModeRequest {
@@ -1196,11 +1211,16 @@ export const SetVolumeModeRequest: Codec<SetVolumeModeRequest> = {
       name: init.name ?? '',
       mode: init.mode ?? 0,
       dryRun: init.dryRun ?? false,
+      stack: init.stack ?? '',
     };
   },
   encode: (message) => encodeWith(SetVolumeModeRequest.write, message),
   decode: (bytes) => decodeWith('skein.v1.SetVolumeModeRequest', SetVolumeModeRequest.read, bytes),
   write(w: Writer, m: SetVolumeModeRequest): void {
+    if (m.stack !== '') {
+      w.string(m.stack);
+      w.varint(34);
+    }
     if (m.dryRun !== false) {
       w.bool(m.dryRun);
       w.varint(24);
@@ -1218,6 +1238,7 @@ export const SetVolumeModeRequest: Codec<SetVolumeModeRequest> = {
     let _name: string = '';
     let _mode: VolumeMode = 0;
     let _dryRun: boolean = false;
+    let _stack: string = '';
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -1230,6 +1251,9 @@ export const SetVolumeModeRequest: Codec<SetVolumeModeRequest> = {
         case 24:
           _dryRun = r.bool();
           break;
+        case 34:
+          _stack = r.string();
+          break;
         default:
           r.skip(tag, KNOWN_SetVolumeModeRequest);
       }
@@ -1238,6 +1262,7 @@ export const SetVolumeModeRequest: Codec<SetVolumeModeRequest> = {
       name: _name,
       mode: _mode,
       dryRun: _dryRun,
+      stack: _stack,
     };
   },
 };
@@ -1245,21 +1270,27 @@ export const SetVolumeModeRequest: Codec<SetVolumeModeRequest> = {
 export type SetVolumeModeResponse = {
   readonly changed: boolean;
   readonly previous: VolumeMode;
+  readonly rivalHostnames: readonly string[];
 };
 
-const KNOWN_SetVolumeModeResponse: ReadonlySet<number> = new Set([1, 2]);
+const KNOWN_SetVolumeModeResponse: ReadonlySet<number> = new Set([1, 2, 3]);
 export const SetVolumeModeResponse: Codec<SetVolumeModeResponse> = {
   name: 'skein.v1.SetVolumeModeResponse',
   create(init: Init<SetVolumeModeResponse> = {}): SetVolumeModeResponse {
     return {
       changed: init.changed ?? false,
       previous: init.previous ?? 0,
+      rivalHostnames: [...(init.rivalHostnames ?? [])],
     };
   },
   encode: (message) => encodeWith(SetVolumeModeResponse.write, message),
   decode: (bytes) =>
     decodeWith('skein.v1.SetVolumeModeResponse', SetVolumeModeResponse.read, bytes),
   write(w: Writer, m: SetVolumeModeResponse): void {
+    for (let i = m.rivalHostnames.length - 1; i >= 0; i -= 1) {
+      w.string(m.rivalHostnames[i]!);
+      w.varint(26);
+    }
     if (m.previous !== 0) {
       w.signed(m.previous);
       w.varint(16);
@@ -1272,6 +1303,7 @@ export const SetVolumeModeResponse: Codec<SetVolumeModeResponse> = {
   read(r: Reader, end: number): SetVolumeModeResponse {
     let _changed: boolean = false;
     let _previous: VolumeMode = 0;
+    const _rivalHostnames: string[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -1281,6 +1313,9 @@ export const SetVolumeModeResponse: Codec<SetVolumeModeResponse> = {
         case 16:
           _previous = r.int32() as VolumeMode;
           break;
+        case 26:
+          _rivalHostnames.push(r.string());
+          break;
         default:
           r.skip(tag, KNOWN_SetVolumeModeResponse);
       }
@@ -1288,6 +1323,7 @@ export const SetVolumeModeResponse: Codec<SetVolumeModeResponse> = {
     return {
       changed: _changed,
       previous: _previous,
+      rivalHostnames: _rivalHostnames,
     };
   },
 };
@@ -1702,9 +1738,11 @@ export type SetVolumeSettingsRequest = {
   readonly dryRun: boolean;
   readonly parts: readonly string[];
   readonly coverage: StackCoverage | undefined;
+  readonly stack: string;
+  readonly drops: boolean;
 };
 
-const KNOWN_SetVolumeSettingsRequest: ReadonlySet<number> = new Set([1, 2, 3, 4, 5]);
+const KNOWN_SetVolumeSettingsRequest: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7]);
 export const SetVolumeSettingsRequest: Codec<SetVolumeSettingsRequest> = {
   name: 'skein.v1.SetVolumeSettingsRequest',
   create(init: Init<SetVolumeSettingsRequest> = {}): SetVolumeSettingsRequest {
@@ -1714,6 +1752,8 @@ export const SetVolumeSettingsRequest: Codec<SetVolumeSettingsRequest> = {
       dryRun: init.dryRun ?? false,
       parts: [...(init.parts ?? [])],
       coverage: init.coverage === undefined ? undefined : StackCoverage.create(init.coverage),
+      stack: init.stack ?? '',
+      drops: init.drops ?? false,
     };
   },
   encode: (message) => encodeWith(SetVolumeSettingsRequest.write, message),
@@ -1721,6 +1761,14 @@ export const SetVolumeSettingsRequest: Codec<SetVolumeSettingsRequest> = {
     decodeWith('skein.v1.SetVolumeSettingsRequest', SetVolumeSettingsRequest.read, bytes),
   write(w: Writer, m: SetVolumeSettingsRequest): void {
     let mark = 0;
+    if (m.drops !== false) {
+      w.bool(m.drops);
+      w.varint(56);
+    }
+    if (m.stack !== '') {
+      w.string(m.stack);
+      w.varint(50);
+    }
     if (m.coverage !== undefined) {
       mark = w.length;
       StackCoverage.write(w, m.coverage);
@@ -1753,6 +1801,8 @@ export const SetVolumeSettingsRequest: Codec<SetVolumeSettingsRequest> = {
     let _dryRun: boolean = false;
     const _parts: string[] = [];
     let _coverage: StackCoverage | undefined;
+    let _stack: string = '';
+    let _drops: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -1773,6 +1823,12 @@ export const SetVolumeSettingsRequest: Codec<SetVolumeSettingsRequest> = {
           _coverage = StackCoverage.read(r, (inner = r.nested(end)));
           r.leave(inner);
           break;
+        case 50:
+          _stack = r.string();
+          break;
+        case 56:
+          _drops = r.bool();
+          break;
         default:
           r.skip(tag, KNOWN_SetVolumeSettingsRequest);
       }
@@ -1783,6 +1839,8 @@ export const SetVolumeSettingsRequest: Codec<SetVolumeSettingsRequest> = {
       dryRun: _dryRun,
       parts: _parts,
       coverage: _coverage,
+      stack: _stack,
+      drops: _drops,
     };
   },
 };

@@ -23,7 +23,6 @@ import { RegistryLogin } from '../../../../shared/wire/gen/registries.ts';
 import { SERVICES } from '../../../../shared/wire/gen/services.ts';
 import type { ServiceSpec } from '../../../../shared/wire/gen/specs.ts';
 import { decode, toBuffer } from '../../../cluster/rpc/calls.ts';
-import { settingsOf, volumeNamed } from '../../../workloads/volumes/stored.ts';
 import { withOwnership } from '../cli-rules.ts';
 import { ownService, rule, type StackRule, type StackScope, visible } from '../stack-scope.ts';
 import {
@@ -38,7 +37,11 @@ import { type Ownership, repositoryOf } from './ownership.ts';
 import { checkQuota } from './quota.ts';
 import { restoredBy } from './restoring.ts';
 import { isStackPolicyName, stackPolicyName } from '../../../../shared/model/data/stack-policy.ts';
-import { changesBackups, endsInheritedBackups } from '../../../workloads/volumes/stack-policies.ts';
+import {
+  changesBackups,
+  changesOwnBackups,
+  endsInheritedBackups,
+} from '../../../workloads/volumes/stack-policies.ts';
 
 /** A rule that only looks at the request. */
 const checked = <Request, Response>(
@@ -237,7 +240,7 @@ export const DEPLOYER_RULES: ReadonlyMap<string, StackRule> = new Map([
     refuse(own, unlessAllowed(isAllowed, `the backups of volume ${request.name}`));
   }),
   checked(Volumes.SetSettings, (request, own) => {
-    const { name, settings, parts, dryRun } = request;
+    const { name, parts, dryRun } = request;
     if (name === stackPolicyName(own.token.stack)) {
       const isAllowed = dryRun || !changesBackups(own.view, request);
       refuse(own, unlessAllowed(isAllowed, `the backups of stack ${own.token.stack}`));
@@ -247,10 +250,9 @@ export const DEPLOYER_RULES: ReadonlyMap<string, StackRule> = new Map([
     checkVolume(request, own);
     if (dryRun || (parts.length > 0 && !parts.includes('backup'))) return;
     // A shorter retention deletes backups, which are what is left after a key was stolen.
-    const before = settingsOf(own.view, volumeNamed(own.view, name))?.backup;
     refuse(
       own,
-      unlessAllowed(deepEqual(settings?.backup, before), `the backups of volume ${name}`),
+      unlessAllowed(!changesOwnBackups(own.view, request), `the backups of volume ${name}`),
     );
   }),
 

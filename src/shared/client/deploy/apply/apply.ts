@@ -183,15 +183,10 @@ class Execution {
   async run(step: Step): Promise<void> {
     switch (step.op) {
       case 'set-volume-mode':
-        await this.#cluster.volumes.SetMode({ name: step.name, mode: step.mode });
+        await this.#cluster.volumes.SetMode(step);
         return;
       case 'set-volume-settings':
-        await this.#cluster.volumes.SetSettings({
-          name: step.name,
-          settings: step.settings,
-          parts: step.parts,
-          coverage: step.coverage,
-        });
+        await this.#cluster.volumes.SetSettings(step);
         return;
       case 'create':
         this.#ids.set(step.id, (await this.#create(step))?.id ?? '');

@@ -39,7 +39,7 @@ function planMode(draft: Draft, name: string): Details {
   }
   if (!check.changed) return [];
   const before = check.previous === VolumeMode.UNSET ? 'default' : modeName(check.previous);
-  draft.steps.push({ op: 'set-volume-mode', name, mode });
+  draft.steps.push({ op: 'set-volume-mode', name, mode, stack: draft.desired.owner.value });
   return [`mode: ${before} -> ${modeName(mode)}`];
 }
 
@@ -146,7 +146,7 @@ function planSettings(draft: Draft, name: string): Details {
     draft.refuse('conflict', { kind: 'volume', name }, severalWritersText(candidates));
     return undefined;
   }
-  draft.steps.push({ op: 'set-volume-settings', ...protection });
+  draft.steps.push({ op: 'set-volume-settings', ...protection, stack: draft.desired.owner.value });
   return settingsChanges(previous, protection);
 }
 
