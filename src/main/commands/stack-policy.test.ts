@@ -152,7 +152,7 @@ describe("a stack's backups and copies", () => {
     assert.equal(settings('add_data'), undefined);
   });
 
-  test('[VAPI40] [VAPI42] mode loose is dangerous, changes the backups, and is named while it stays', async () => {
+  test('[VAPI40] [VAPI42] mode loose is dangerous, changes the backups, and is named if a command has set it', async () => {
     await addRecord('mode');
     await deploy('mode', file(BLOCK));
     assert.deepEqual(
@@ -167,6 +167,9 @@ describe("a stack's backups and copies", () => {
     );
     assert.equal(endsBackups(VolumeMode.LOOSE), false);
     assert.doesNotMatch(await deploy('mode', loose), /gets no more|do not include/);
+    assert.doesNotMatch(await deploy('mode', file(BLOCK)), /gets no more|do not include/);
+    assert.deepEqual(summary('mode_data'), ['vault', 2]);
+    await run('volume:update', ['--mode=loose', 'mode_data']);
     assert.match(
       await deploy('mode', file(BLOCK)),
       /do not include volume mode_data: .*mode loose/,

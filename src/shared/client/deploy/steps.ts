@@ -103,7 +103,7 @@ type VolumeStep = {
   /** The leader records that this stack's deploy has made the setting. */
   readonly stack?: string;
   /** The step changes only that record. */
-  readonly onlyRecords?: boolean;
+  readonly onlyRecords?: true;
 };
 
 export type Step =

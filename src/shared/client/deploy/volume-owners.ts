@@ -4,9 +4,10 @@ import { Code, hasCode } from '../../rpc/errors.ts';
 import { containerOf } from '../../spec/edit.ts';
 import { declaringStackOf } from '../../stack/labels.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
-import { VolumeMode } from '../../wire/gen/volume_records.ts';
+import { VolumeMode, type VolumePolicy } from '../../wire/gen/volume_records.ts';
 import { ListNamedVolumesResponse, type NamedVolume } from '../../wire/gen/volumes.ts';
 import type { Cluster } from '../cluster.ts';
+import { type DroppedSettings, droppedSettings, mountedSources } from './dropped-settings.ts';
 import type { DesiredStack } from './steps.ts';
 import { isNamedVolume } from '../../model/data/data.ts';
 import { policyOfStack, type StackPolicy } from '../../model/data/stack-policy.ts';
@@ -56,18 +57,26 @@ export type KnownVolumes = {
   readonly stackPolicy?: StackPolicy | undefined;
   /** The stack that created a volume, by the name of the volume. It outlasts `stack rm`. */
   readonly volumeOwners?: ReadonlyMap<string, string>;
-  /** The modes that users have set. They stay when a file no longer has the key. */
+  /** The modes that users have set, except those that this deploy drops. */
   readonly writtenModes?: ReadonlyMap<string, VolumeMode>;
+  /** By name or template. Empty under a leader that does not record who has made a setting. */
+  readonly volumePolicies?: ReadonlyMap<string, VolumePolicy>;
+  readonly droppedSettings?: DroppedSettings;
 };
 
-/** What the leader knows about the volumes of the files. */
+/**
+ * What the leader knows about the volumes of the files.
+ *
+ * @param mayDrop whether a setting that `desired` lacks is one that the user has deleted
+ */
 export async function readKnownVolumes(
   cluster: Cluster,
   desired: DesiredStack,
+  mayDrop: boolean,
 ): Promise<KnownVolumes> {
   const mounted = desired.services.flatMap((spec) => declaredIn(spec)).map(({ name }) => name);
-  const names = new Set([...mounted, ...namesWithSettings(desired)]);
-  const { owners, volumes, stackPolicies } = await namedVolumes(cluster, [...names]);
+  const names = new Set([...mounted, ...mountedSources(desired), ...namesWithSettings(desired)]);
+  const { owners, volumes, stackPolicies, policies } = await namedVolumes(cluster, [...names]);
   const services = new Set(desired.services.map(({ annotations }) => annotations.name));
   const result = new Map(Object.entries(owners));
   // An older record names no stack, and this stack may have used the volume for a long time.
@@ -76,10 +85,18 @@ export async function readKnownVolumes(
       result.delete(name);
     }
   }
-  const modes = volumes.filter(({ writtenMode }) => writtenMode !== VolumeMode.UNSET);
+  const stack = desired.owner.value;
+  const own = policies.filter(({ name }) => (result.get(name) ?? stack) === stack);
+  const dropped = droppedSettings(desired, mayDrop ? own : []);
+  const modes = volumes.filter(
+    ({ name, writtenMode }) =>
+      writtenMode !== VolumeMode.UNSET && !dropped.get(name)?.includes('mode'),
+  );
   return {
+    volumePolicies: new Map(policies.map((policy) => [policy.name, policy])),
+    droppedSettings: dropped,
     volumes,
-    stackPolicy: policyOfStack(stackPolicies, desired.owner.value),
+    stackPolicy: policyOfStack(stackPolicies, stack),
     volumeOwners: result,
     writtenModes: new Map(modes.map(({ name, writtenMode }) => [name, writtenMode])),
   };

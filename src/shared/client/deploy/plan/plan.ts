@@ -13,6 +13,7 @@ import { lostAddressWarnings } from '../compose/fixed-addresses.ts';
 import { networkWarnings } from '../warnings/network-warnings.ts';
 import { planNetworks } from './networks.ts';
 import { newVolumeWarnings } from '../warnings/new-volumes.ts';
+import { planOwnSettings } from './own-settings.ts';
 import { planConfigs, planSecrets } from './payloads.ts';
 import { platformWarnings } from '../warnings/platform-warnings.ts';
 import { planPruning } from './pruning.ts';
@@ -79,7 +80,7 @@ function draftOf(
   draft.warnings.push(...(shared?.warnings ?? []));
   // A service's first task must find the mode of its volume in place.
   planVolumes(draft);
-  const ofPolicy = isRollback ? [] : planStackPolicy(draft);
+  const ofPolicy = isRollback ? [] : [...planStackPolicy(draft), ...planOwnSettings(draft)];
   if (!isRollback && !mayOmitPaths) refuseOmissions(draft);
   draft.warnings.push(...newVolumeWarnings(draft));
   const objects = {
@@ -174,7 +175,7 @@ export async function planDeploy(
   desired: DesiredStack,
   options?: PlanOptions,
 ): Promise<Plan> {
-  const drafted = draftOf(desired, await readState(cluster, desired, options?.isDryRun), options);
+  const drafted = draftOf(desired, await readState(cluster, desired, options), options);
   const { change, current } = drafted.draft;
   const isEmpty = change.specs.length + change.actions.length === 0;
   const [checked, ofVariables] = await Promise.all([

@@ -31,6 +31,7 @@ import {
 } from '../../../wire/gen/volume_records.ts';
 import { type Finding, warning } from '../../consequences/facts.ts';
 import type { Draft } from '../draft.ts';
+import { LOSS_TEXTS } from './own-settings.ts';
 import { settingsChanges, unfenceableWriters } from './volumes.ts';
 
 const modeOf = ({ desired, current }: Draft, name: string): VolumeMode | undefined =>
@@ -165,8 +166,6 @@ function newlyInheriting(draft: Draft, next: StackPolicy, part: 'backup' | 'copi
   );
 }
 
-const LOSS_TEXTS = { backup: 'gets no more backups', copies: 'loses its standby copies' } as const;
-
 const danger = (text: string): Finding => warning('unprotected-data', '', '', text);
 
 function* losses(draft: Draft, next: StackPolicy): Iterable<string> {
@@ -190,7 +189,12 @@ function* losses(draft: Draft, next: StackPolicy): Iterable<string> {
 /** What volumes stop inheriting because the deploy changes their modes. */
 function* lossesByMode({ steps, current }: Draft): Iterable<string> {
   for (const step of steps) {
-    if (step.op !== 'set-volume-mode' || isSticky(step.mode)) continue;
+    if (
+      step.op !== 'set-volume-mode' ||
+      step.onlyRecords ||
+      isSticky(step.mode || VolumeMode.FOLLOW)
+    )
+      continue;
     for (const { name, record, settings } of current.volumes ?? []) {
       if (record === undefined || ![name, record.source].includes(step.name)) continue;
       const lost = (['backup', 'copies'] as const)

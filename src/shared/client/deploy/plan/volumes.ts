@@ -11,6 +11,7 @@ import { VolumeMode, VolumeSettings } from '../../../wire/gen/volume_records.ts'
 import { type Draft, isPlaceholder, nameOf } from '../draft.ts';
 import { namesWithSettings } from '../volume-owners.ts';
 import { notComparedWarning } from './hidden-values.ts';
+import { droppedProtection, ownSettingsOf } from './own-settings.ts';
 import { checkVolumeOwners } from './volume-clashes.ts';
 import { unfenceableText, whyUnfenceable } from '../../../model/data/unfenceable.ts';
 import type { VolumeProtection } from '../../../stack/volume-settings.ts';
@@ -26,10 +27,22 @@ import { ifOffered } from '../../consequences/check.ts';
 /** The changes in words; undefined if the leader refuses them. */
 type Details = readonly string[] | undefined;
 
+/** Whether the volume has these settings without a record of a deploy, as after version 0.8 has deployed them. */
+function lacksRecord({ current }: Draft, name: string, keys: readonly string[]): boolean {
+  const policy = current.volumePolicies?.get(name);
+  return policy !== undefined && keys.some((key) => !Object.hasOwn(policy.deployedBy, key));
+}
+
+const modeText = (mode: VolumeMode): string => modeName(mode) || 'default';
+
 function planMode(draft: Draft, name: string): Details {
-  const mode = draft.desired.volumes.find((each) => each.name === name)?.mode;
+  const { desired, current } = draft;
+  const isDropped = current.droppedSettings?.get(name)?.includes('mode');
+  const mode = isDropped
+    ? VolumeMode.UNSET
+    : desired.volumes.find((each) => each.name === name)?.mode;
   if (mode === undefined) return [];
-  const check = draft.current.volumeModes.get(name) ?? {
+  const check = current.volumeModes.get(name) ?? {
     changed: true,
     previous: VolumeMode.UNSET,
   };
@@ -37,10 +50,13 @@ function planMode(draft: Draft, name: string): Details {
     draft.refuse(check.code, { kind: 'volume', name }, check.refusal);
     return undefined;
   }
-  if (!check.changed) return [];
-  const before = check.previous === VolumeMode.UNSET ? 'default' : modeName(check.previous);
-  draft.steps.push({ op: 'set-volume-mode', name, mode, stack: draft.desired.owner.value });
-  return [`mode: ${before} -> ${modeName(mode)}`];
+  const step = { op: 'set-volume-mode', name, mode, stack: desired.owner.value } as const;
+  if (!check.changed) {
+    if (lacksRecord(draft, name, ['mode'])) draft.steps.push({ ...step, onlyRecords: true });
+    return [];
+  }
+  draft.steps.push(step);
+  return [`mode: ${modeText(check.previous)} -> ${modeText(mode)}`];
 }
 
 /** The services of the files in which the volume's hooks could run, unless its settings name one. */
@@ -136,8 +152,16 @@ function planSettings(draft: Draft, name: string): Details {
     draft.refuse('conflict', { kind: 'volume', name }, escape);
     return undefined;
   }
-  if (!check.changed) return [];
-  const { settings } = protection;
+  const { settings, parts } = protection;
+  const step = {
+    op: 'set-volume-settings',
+    ...protection,
+    stack: draft.desired.owner.value,
+  } as const;
+  if (!check.changed) {
+    if (lacksRecord(draft, name, parts)) draft.steps.push({ ...step, onlyRecords: true });
+    return [];
+  }
   const previous = check.previous ?? VolumeSettings.create();
   const candidates = deepEqual(previous.backup, settings.backup)
     ? []
@@ -146,7 +170,7 @@ function planSettings(draft: Draft, name: string): Details {
     draft.refuse('conflict', { kind: 'volume', name }, severalWritersText(candidates));
     return undefined;
   }
-  draft.steps.push({ op: 'set-volume-settings', ...protection, stack: draft.desired.owner.value });
+  draft.steps.push(step);
   return settingsChanges(previous, protection);
 }
 
@@ -181,7 +205,7 @@ export function planVolumes(draft: Draft): void {
     );
     return;
   }
-  for (const name of names) {
+  for (const name of names.union(draft.current.droppedSettings ?? new Set<string>())) {
     const owner = otherOwners.get(name);
     if (owner !== undefined) {
       warnIfIgnored(draft, name, owner);
@@ -190,7 +214,8 @@ export function planVolumes(draft: Draft): void {
     const ofMode = planMode(draft, name);
     const ofSettings = ofMode && planSettings(draft, name);
     if (ofMode === undefined || ofSettings === undefined) continue;
-    const details = [...ofMode, ...ofSettings];
+    const ofDropped = settingsChanges(ownSettingsOf(draft, name), droppedProtection(draft, name));
+    const details = [...ofMode, ...ofSettings, ...ofDropped];
     if (details.length === 0) draft.record('unchanged', { kind: 'volume', name });
     else draft.record('updated', { kind: 'volume', name }, details);
   }
