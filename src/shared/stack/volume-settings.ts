@@ -20,7 +20,7 @@ import type { ClusterShape, VolumeShape } from './schema.ts';
 
 export type VolumeSetting = { readonly name: string; readonly mode: VolumeMode };
 
-/** The settings for copies and backups. Parts that the file does not have stay as they are. */
+/** The settings for copies and backups. `parts` names those that the file has. */
 export type VolumeProtection = {
   readonly name: string;
   readonly settings: VolumeSettings;
