@@ -1,4 +1,4 @@
-/** What an unchanged deploy does to the services that the client of version 0.5 has stored. */
+/** What an unchanged deploy does to the services that the clients of older versions have stored. */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { withCluster } from '../src/main/cli/connection.ts';
@@ -7,10 +7,73 @@ import { deployFile } from '../src/shared/client/deploy/testing/compose-project.
 import type * as Deploy from '../src/shared/client/deploy/testing/deploy.ts';
 import type * as InMemory from '../src/shared/stack/in-memory.ts';
 import { longTest } from './support/long.ts';
-import { hasCommit, oldVersion, VERSION_0_5 } from './support/old-version.ts';
+import { hasCommit, LAST_RELEASE, oldVersion, VERSION_0_5 } from './support/old-version.ts';
 import { Undo } from './support/undo.ts';
 
-const skip = !hasCommit(VERSION_0_5) && 'the history lacks version 0.5';
+const needs = (commit: string) => ({ skip: !hasCommit(commit) && `the history lacks ${commit}` });
+
+/** Returns a function that deploys a Compose file with the client of this commit. */
+async function deployerOf(commit: string, undo: Undo) {
+  const source = join(oldVersion(commit, undo) ?? assert.fail(), '../../src/shared');
+  const { readStack }: typeof InMemory = await import(join(source, 'stack/in-memory.ts'));
+  const { deployStack }: typeof Deploy = await import(
+    join(source, 'client/deploy/testing/deploy.ts')
+  );
+  const old: { withCluster: typeof withCluster } = await import(
+    join(source, '../main/cli/connection.ts')
+  );
+  return (path: string, name: string, file: object) =>
+    old.withCluster(path, (cluster) =>
+      deployStack(cluster, readStack({ name, files: { 'compose.yaml': JSON.stringify(file) } })),
+    );
+}
+
+const image = 'a';
+const routed = (host: string) => ({ routes: [{ host, port: 80, allow: ['10.0.0.0/8'] }] });
+
+/** Each service has a setting that Skein's defaults or its derived labels depend on. */
+const DEFAULTED = {
+  services: {
+    plain: { image },
+    cleared: { image, entrypoint: [], environment: ['UNSET'], cpu_shares: 512 },
+    words: { image, command: 'sh -c "a \\ b"', user: '${UNSET:-1}' },
+    exposed: { image, expose: [80], deploy: { update_config: { parallelism: 2 } } },
+    site: { image, 'x-skein': routed('a.test') },
+    paced: { image, 'x-skein': routed('b.test'), deploy: { update_config: { delay: '1s' } } },
+    db: { image, volumes: ['rows:/d'], deploy: { resources: { reservations: { memory: '8M' } } } },
+    dump: { image, volumes: ['rows:/d:ro'], 'x-skein': { schedule: '@daily' } },
+    vpn: { image, volumes: ['keys:/k'] },
+    sidecar: { image, network_mode: 'service:vpn' },
+    migrate: { image, healthcheck: { test: 'true' } },
+    app: {
+      image,
+      restart: 'always',
+      depends_on: {
+        db: { condition: 'service_healthy' },
+        migrate: { condition: 'service_completed_successfully' },
+      },
+    },
+    swarm: { image, 'x-skein': routed('c.test'), deploy: { labels: ['com.skein.defaults=swarm'] } },
+  },
+  volumes: { rows: {}, keys: {} },
+};
+
+longTest(
+  '[MNG280] an unchanged file changes no service of the last release',
+  needs(LAST_RELEASE),
+  async () => {
+    using undo = new Undo();
+    const deployOld = await deployerOf(LAST_RELEASE, undo);
+    await using socket = await openControlSocket();
+    await withCluster(socket.path, async (cluster) => {
+      await deployOld(socket.path, 's', DEFAULTED);
+      const { services } = await cluster.control.ListServices({});
+      assert.equal(services.length, Object.keys(DEFAULTED.services).length);
+      const { refusals, steps } = await deployFile(cluster, DEFAULTED);
+      assert.deepEqual([refusals, steps.map(({ name }) => name)], [[], []]);
+    });
+  },
+);
 
 const owner = (content: string) => ({
   services: { web: { image: 'a', secrets: ['rotated', 'same'], configs: ['rotated'] } },
@@ -35,14 +98,10 @@ const USER = {
 
 longTest(
   '[MNG99] only the users of a superseded version, and commands that get other words, are updated',
-  { skip },
+  needs(VERSION_0_5),
   async () => {
     using undo = new Undo();
-    const source = join(oldVersion(VERSION_0_5, undo) ?? assert.fail(), '../../src/shared');
-    const { readStack }: typeof InMemory = await import(join(source, 'stack/in-memory.ts'));
-    const { deployStack }: typeof Deploy = await import(
-      join(source, 'client/deploy/testing/deploy.ts')
-    );
+    const deployOld = await deployerOf(VERSION_0_5, undo);
     await using socket = await openControlSocket();
     await withCluster(socket.path, async (cluster) => {
       for (const [name, file] of [
@@ -50,10 +109,8 @@ longTest(
         ['s', USER],
         ['infra', owner('b')],
         ['s', USER],
-      ] as const) {
-        const files = { 'compose.yaml': JSON.stringify(file) };
-        await deployStack(cluster, readStack({ name, files }));
-      }
+      ] as const)
+        await deployOld(socket.path, name, file);
       const ofOwner = await deployFile(cluster, owner('b'), { name: 'infra' });
       assert.deepEqual([ofOwner.refusals, ofOwner.steps], [[], []]);
       const { steps } = await deployFile(cluster, USER);

@@ -73,7 +73,3 @@ export function recorderOf(
   const variables = variablesOf(stack);
   return (spec) => withRecord(spec, variables.get(spec.annotations.name), stack.sharedSources);
 }
-
-/** Another record alone is no change: an update would run a job again, and replace the rollback target. */
-export const withStoredRecord = (spec: ServiceSpec, stored: ServiceSpec | undefined): ServiceSpec =>
-  withServiceLabel(spec, VARIABLES_LABEL, stored?.annotations.labels[VARIABLES_LABEL]);

@@ -22,8 +22,8 @@ export const TIMEOUT_ADVICE = `if the requests need longer, raise the route's "t
 /** The same for tasks that close the connection, or do not speak HTTP. */
 export const LOSSES_REASON = 'the tasks send no valid response';
 
-/** See route-fallbacks.ts. */
-export const isFallbackLabel = (key: string): boolean =>
+/** Up to version 0.7, a route with options was stored again in two more labels. */
+const isFallbackLabel = (key: string): boolean =>
   key.startsWith(ROUTE_LABEL_PREFIX) && /^\d+\.[ab]$/.test(key.slice(ROUTE_LABEL_PREFIX.length));
 
 /** The route labels, in the order of their numbers. */

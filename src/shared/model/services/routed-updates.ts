@@ -22,7 +22,7 @@ const ROUTED_ACTION = 'routed-action';
 /** The order of its update config is a default. This word stands alone, or follows another after a comma. */
 const ORDER = 'order';
 
-const { PAUSE, ROLLBACK } = UpdateConfigFailureAction;
+const { ROLLBACK } = UpdateConfigFailureAction;
 const { START_FIRST, STOP_FIRST } = UpdateConfigUpdateOrder;
 
 function defaultsOf(order: UpdateConfigUpdateOrder): Record<'update' | 'rollback', UpdateConfig> {
@@ -152,27 +152,11 @@ export function withChosen(spec: ServiceSpec, named: Partial<UpdateConfig>): Ser
   return named.failureAction === ROLLBACK ? withoutWord(ordered, ROUTED_ACTION) : ordered;
 }
 
-function withoutImpliedRollback(spec: ServiceSpec): ServiceSpec {
-  if (spec.update === undefined || labelOf(spec) !== ROUTED_ACTION) return spec;
-  return withoutWord({ ...spec, update: { ...spec.update, failureAction: PAUSE } }, ROUTED_ACTION);
-}
-
-/** For comparing with the stored spec: an older service gets the implied action and order only with another change. */
-export function withStoredDefaults(spec: ServiceSpec, stored: ServiceSpec): ServiceSpec {
-  const ordered = hasImpliedOrder(stored) ? spec : withoutImpliedOrder(spec);
-  return isUnroutedCompose(stored) && !isLabelled(stored)
-    ? withoutImpliedRollback(ordered)
-    : ordered;
-}
-
 /** Adds the label, unless the stored service already has a route and Swarm's defaults. */
 export function withRoutedDefaults(spec: ServiceSpec, stored?: ServiceSpec): ServiceSpec {
-  if (stored !== undefined && isRouted(stored) && !isLabelled(stored)) {
-    if (stored.update === undefined) return withoutImpliedRollback(spec);
-    if (stored.update.failureAction === PAUSE && !wantsDefaults(spec))
-      return withoutImpliedRollback(spec);
-  }
-  return wantsDefaults(spec) ? withLabel(spec, ROUTED) : spec;
+  const hasSwarms = stored !== undefined && wantsDefaults(stored) && !isLabelled(stored);
+  const keepsSwarms = hasSwarms && !hasComposeDefaults(spec.annotations);
+  return wantsDefaults(spec) && !keepsSwarms ? withLabel(spec, ROUTED) : spec;
 }
 
 /** A warning for a service that would have these defaults if it were new. */

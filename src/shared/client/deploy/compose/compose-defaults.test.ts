@@ -219,12 +219,11 @@ test('[SVC90] a service without a route is rolled back by default, unless it nam
     assert.deepEqual((await deployFile(cluster, { services })).steps, []);
   }));
 
-test('[SVC90] an update config that was stored without the default gets it at its next change', () =>
+test('[SVC90] a failure action that is removed from the file gives way to the default', () =>
   inCluster(async (cluster) => {
     const deploy = (api: object) => deployFile(cluster, { services: { api } });
     await deploy(updated({ parallelism: 2, failure_action: 'pause' }));
-    assert.deepEqual((await deploy(updated({ parallelism: 2 }))).steps, []);
-    await deploy(updated({ parallelism: 2 }, 'b'));
+    await deploy(updated({ parallelism: 2 }));
     assert.ok(rollsBackByDefault(await storedSpec(cluster, 'api')));
   }));
 
@@ -237,7 +236,7 @@ function overlapsByDefault(spec: ServiceSpec): boolean {
   return startsFirstByDefault(spec, updateConfigOf(spec, 'update'));
 }
 
-test('[SVC94] an update config without an order has the default one, from its next change', async () => {
+test('[SVC94] an update config without an order has the default one', async () => {
   for (const more of SERVERS) {
     for (const config of [{ failure_action: 'pause' }, { parallelism: 2 }]) {
       await inCluster(async (cluster) => {
@@ -248,7 +247,7 @@ test('[SVC94] an update config without an order has the default one, from its ne
         };
         const named = { ...config, order: 'stop-first' };
         assert.equal(await deploy(updated(named)), 'changed, stop-first');
-        assert.equal(await deploy(updated(config)), 'unchanged, stop-first');
+        assert.equal(await deploy(updated(config)), 'changed, default');
         assert.equal(await deploy(updated(config, 'b')), 'changed, default');
         assert.equal(await deploy(updated(config, 'b')), 'unchanged, default');
 

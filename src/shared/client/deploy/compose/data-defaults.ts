@@ -43,12 +43,6 @@ import { StackPlacement } from './stack-placement.ts';
 
 type Labels = Readonly<Record<string, string>>;
 
-const LABELS: ReadonlySet<string> = new Set([
-  DATA_LABEL,
-  GROUP_LABEL,
-  GROUP_CONSTRAINTS_LABEL,
-  GROUP_RESERVATIONS_LABEL,
-]);
 const NAMES_SHOWN = 5;
 
 /** A label that the file sets wins. */
@@ -56,12 +50,6 @@ const withLabels = (spec: ServiceSpec, labels: Labels): ServiceSpec => ({
   ...spec,
   annotations: { ...spec.annotations, labels: { ...labels, ...spec.annotations.labels } },
 });
-
-/** The spec with the stored service's labels about data, to find out whether anything else differs. */
-export function withStoredDataLabels(spec: ServiceSpec, stored: ServiceSpec): ServiceSpec {
-  const labels = Object.entries(stored.annotations.labels).filter(([key]) => LABELS.has(key));
-  return sharesData(stored) ? withLabels(spec, Object.fromEntries(labels)) : spec;
-}
 
 const writesOnNode = (use: DataUse): boolean => use.writes && isOnNode(use);
 
@@ -219,8 +207,8 @@ export class DataDefaults {
     this.#draft.warnings.push(`${namesText(members)} need one node (${reasons}), but ${apart}`);
   }
 
-  /** Whether the service enters, stays in or leaves a group that needs one host. Its labels are then a reason for an update. */
-  isRegrouped({ annotations: { name } }: ServiceSpec): boolean {
+  /** Whether the service enters, stays in or leaves a group that needs one host. */
+  #isRegrouped({ annotations: { name } }: ServiceSpec): boolean {
     const stored = this.#stored.get(name);
     return (
       ONE_HOST_LABEL in (this.#labels.get(name) ?? {}) ||
@@ -289,7 +277,7 @@ export class DataDefaults {
     const hasFiles = FILES_LABEL in own && this.#sharing.has(name);
     const labels = { ...(hasFiles && { [DATA_LABEL]: SHARED }), ...this.#labels.get(name) };
     const ofStack =
-      DATA_LABEL in labels && !this.isRegrouped(spec)
+      DATA_LABEL in labels && !this.#isRegrouped(spec)
         ? constraintsOfAll(this.#stack.companionsOf(spec))
         : [];
     const reservations = this.#reservationsFor(spec, labels);

@@ -32,15 +32,9 @@ export function withDefaultRestart(spec: ServiceSpec): ServiceSpec {
 export const withOneAttempt = (spec: ServiceSpec): ServiceSpec =>
   mayRunOnce(spec) ? withServiceLabel(spec, RESTART_DEFAULT_LABEL, TRIED_ONCE) : spec;
 
-const becomesTriedOnce = (spec: ServiceSpec, stored: ServiceSpec): boolean =>
-  isTriedOnce(spec.annotations) && hasDefaultRestart(stored) && !isTriedOnce(stored.annotations);
-
-/** For comparing with the stored spec, because an unchanged file keeps the restarts that version 0.8 gave it (MNG201). */
-export const withStoredRestart = (spec: ServiceSpec, stored: ServiceSpec): ServiceSpec =>
-  becomesTriedOnce(spec, stored) ? withServiceLabel(spec, RESTART_DEFAULT_LABEL, 'true') : spec;
-
+/** For the change that ends the restarts which version 0.8 gave the service (MNG201). */
 export const restartWarnings = (spec: ServiceSpec, stored: ServiceSpec): readonly string[] =>
-  becomesTriedOnce(spec, stored)
+  isTriedOnce(spec.annotations) && hasDefaultRestart(stored) && !isTriedOnce(stored.annotations)
     ? [
         `from now on, service ${spec.annotations.name} is not restarted after a failure unless it listens on a port; set "restart: always" if it is a worker`,
       ]

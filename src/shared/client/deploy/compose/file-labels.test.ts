@@ -3,7 +3,6 @@ import { test } from 'node:test';
 import { withCluster } from '../../../../main/cli/connection.ts';
 import { openControlSocket } from '../../../../main/cli/testing/control-socket.ts';
 import { AWAITED_COMPLETED_LABEL, AWAITED_HEALTHY_LABEL } from '../../../model/readiness.ts';
-import { withServiceLabel } from '../../../model/services/job-runs.ts';
 import { deployFile, storedSpec } from '../testing/compose-project.ts';
 
 const fileOf = (condition: string) => ({
@@ -28,24 +27,12 @@ test("[DOC122] a service is marked while another waits for its image's health ch
   });
 });
 
-test('[DOC200] a migration with a health check is marked, and one of an older version only with its next change', async () => {
+test('[DOC200] a migration with a health check is marked', async () => {
   await using socket = await openControlSocket();
   await withCluster(socket.path, async (cluster) => {
     const { services } = fileOf('service_completed_successfully');
     const healthcheck = { test: 'true' };
-    const deploy = (image: string) =>
-      deployFile(cluster, { services: { ...services, db: { image, healthcheck } } });
-    const isMarked = async (): Promise<boolean> =>
-      AWAITED_COMPLETED_LABEL in (await storedSpec(cluster, 'db')).annotations.labels;
-    await deploy('db:1');
-    assert.ok(await isMarked());
-    await socket.store.update((tx) => {
-      const service = tx.services.byName('s_db') ?? assert.fail();
-      const spec = withServiceLabel(service.spec, AWAITED_COMPLETED_LABEL, undefined);
-      tx.services.update({ ...service, spec });
-    });
-    assert.deepEqual((await deploy('db:1')).steps, []);
-    await deploy('db:2');
-    assert.ok(await isMarked());
+    await deployFile(cluster, { services: { ...services, db: { image: 'db', healthcheck } } });
+    assert.ok(AWAITED_COMPLETED_LABEL in (await storedSpec(cluster, 'db')).annotations.labels);
   });
 });

@@ -16,12 +16,11 @@ import { ServiceSpec } from '../../../wire/gen/specs.ts';
 import { type Json, messageJson } from '../../../spec/message-json.ts';
 import { BUILD_LABEL, SOURCE_LABEL } from '../../../model/images/built.ts';
 import { withoutPrivateValues } from '../../../model/routes/route-options.ts';
-import { isFallbackLabel, ROUTE_LABEL_PREFIX } from '../../../model/routes/http-routes.ts';
+import { ROUTE_LABEL_PREFIX } from '../../../model/routes/http-routes.ts';
 import { AWAITED_COMPLETED_LABEL, AWAITED_HEALTHY_LABEL } from '../../../model/readiness.ts';
 import { EXPOSED_LABEL } from '../../../model/services/declared-ports.ts';
 import { isPart } from '../../../model/data/sent-archives.ts';
 import { parseStoredImage } from '../../../model/images/stored-images.ts';
-import { withStoredFileLabels } from '../compose/file-labels.ts';
 import { VARIABLES_LABEL } from '../../variables-label.ts';
 import { FIELD_KEYS } from '../../../model/labels/field-keys.ts';
 import { isUserLabel, LABELS } from '../../../model/labels/table.ts';
@@ -74,9 +73,7 @@ export function differencesOf(
   after: ServiceSpec,
   showsValues = false,
 ): readonly string[] {
-  // A spec of an older version does not show its `expose`, which is no difference.
-  const old = splitSentFiles(withStoredFileLabels(before, after));
-  const now = splitSentFiles(withStoredFileLabels(after, before));
+  const [old, now] = [splitSentFiles(before), splitSentFiles(after)];
   // A first update config stores an order that its author has not chosen, and that does not apply.
   const hidesOrder = before.update === undefined && hasImpliedOrder(after);
   const lines = [...new Set(differences('', old.rest, now.rest, !showsValues))];
@@ -127,7 +124,7 @@ function* differences(
   if (name === 'env') yield* variablesBetween(before, after);
   else if (isFields(before) && isFields(after)) {
     for (const key of new Set([...Object.keys(before), ...Object.keys(after)])) {
-      if (FOLLOWING.has(key) || isFallbackLabel(key)) continue;
+      if (FOLLOWING.has(key)) continue;
       const below = path === '' ? key : `${path}.${key}`;
       yield* differences(below, before[key] ?? null, after[key] ?? null, hides);
     }

@@ -70,7 +70,7 @@ test('[CRT12] a plan refuses conflicting routes before any change', async () => 
   });
 });
 
-test('[SVC98] only a new service gets the update defaults of routes, and an older one is left as it is', async () => {
+test("[SVC98] a service that has a route and Swarm's update defaults keeps them", async () => {
   await using socket = await openControlSocket();
   await withCluster(socket.path, async (cluster) => {
     const plan = (route: string) => planDeploy(cluster, stackOf({ a: route }));
@@ -78,7 +78,11 @@ test('[SVC98] only a new service gets the update defaults of routes, and an olde
     assert.deepEqual((await plan('x.test:1')).steps, []);
     const { id, meta, spec } =
       (await cluster.control.ListServices({})).services[0] ?? assert.fail();
-    const { 'com.skein.update-defaults': label, ...labels } = spec.annotations.labels;
+    const {
+      'com.skein.update-defaults': label,
+      'com.skein.defaults': _,
+      ...labels
+    } = spec.annotations.labels;
     assert.equal(label, 'routed');
     const older = { ...spec, annotations: { ...spec.annotations, labels } };
     await cluster.control.UpdateService({
@@ -86,12 +90,12 @@ test('[SVC98] only a new service gets the update defaults of routes, and an olde
       serviceVersion: meta.version,
       spec: older,
     });
-    assert.deepEqual((await plan('x.test:1')).steps, []);
+    await apply(cluster, await plan('x.test:1'));
     assert.match(String((await plan('y.test:1')).warnings), /stops its old task first/);
   });
 });
 
-test('[SVC98] an update config without a failure action keeps the rollback of a new routed service', async () => {
+test('[SVC98] an update config without a failure action keeps the rollback of a routed service', async () => {
   await using socket = await openControlSocket();
   await withCluster(socket.path, async (cluster) => {
     const actionAfter = async (name: string, config: object) => {
@@ -104,7 +108,6 @@ test('[SVC98] an update config without a failure action keeps the rollback of a 
     const { PAUSE, ROLLBACK } = UpdateConfigFailureAction;
     assert.equal(await actionAfter('a', { order: 'start-first' }), ROLLBACK);
     assert.equal(await actionAfter('b', { failure_action: 'pause' }), PAUSE);
-    // That is how an earlier version has stored the first config.
-    assert.equal(await actionAfter('b', { order: 'start-first' }), PAUSE);
+    assert.equal(await actionAfter('b', { order: 'start-first' }), ROLLBACK);
   });
 });
