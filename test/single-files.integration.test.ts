@@ -400,7 +400,7 @@ test("[VAPI85] only a state file that each node has is refused beside the stack'
       {},
       { 'x-skein': { backup: { to: 'vault', schedule: '@daily', skip } } },
     );
-  await assert.rejects(withBackup([]), /shop_web can write to \.\/f .*"skip: \[\.\/f\]"/);
+  await assert.rejects(withBackup([]), /shop_web can write to \.\/f .*\{ skip: \[\.\/f\] \}/);
   assert.doesNotMatch(await withBackup(['./f']), /do not include/);
   await assert.rejects(withBackup([]), /can write to \.\/f/);
   const other = (await open(t)).checkout({ f: `${SQLITE}rows`, conf: 'a' });

@@ -219,7 +219,7 @@ describe("a stack's backups and copies", () => {
     await withPaths(undefined, pg);
     await assert.rejects(
       withPaths([], pg),
-      /gap_db can write to \/srv\/pg .*"skip: \[\/srv\/pg\]"/,
+      /gap_db can write to \/srv\/pg .*\{ skip: \[\/srv\/pg\] \}/,
     );
     await assert.rejects(withPaths(['pg'], pg), /absolute paths/);
     assert.doesNotMatch(await withPaths(['/srv/'], pg), /do not include/);

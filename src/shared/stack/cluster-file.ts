@@ -38,6 +38,7 @@ import { SpecWriter } from './spec-writer.ts';
 import { textOf } from './source/encoding.ts';
 import { shortFormsIn, withVariables } from './source/interpolation.ts';
 import { isNames } from './source/shapes.ts';
+import { isExtension } from './source/shapes.ts';
 import { typographyIn } from './source/typography.ts';
 import {
   type Path,
@@ -218,7 +219,7 @@ function withOutside(tree: Tree, outside: Outside, notes: Problem[]): Tree {
 /** Keys that begin with `x-` hold what aliases refer to; they count only where that is. */
 function withoutAsides(tree: Tree): Tree {
   if (tree.kind !== 'entries') return tree;
-  const entries = [...tree.entries].filter(([key]) => !key.startsWith('x-'));
+  const entries = [...tree.entries].filter(([key]) => !isExtension(key));
   return { ...tree, entries: new Map(entries) };
 }
 

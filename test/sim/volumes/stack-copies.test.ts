@@ -107,7 +107,7 @@ test('[VMOV54] a group without room names its largest volume, and the setting th
   for (const name of ['data', 'files']) {
     assert.match(
       cluster.record(name).copyFailure?.error ?? '',
-      /Volumes data, files are copied together, and the largest is files \(1GiB\).* give files its own "x-skein.copies"$/,
+      /Volumes data, files are copied together, and the largest is files \(1GiB\).* give files its own "x-skein: \{ copies: \.\.\. \}"$/,
     );
   }
 });

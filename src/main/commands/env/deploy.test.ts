@@ -97,7 +97,7 @@ test('[ENV9] the file .env cannot reach a container in another way', async (t) =
   assert.match((await deploy()).stderr, /another directory's .env go to web/);
   await write('other.yaml', FILE);
   await write('compose.yaml', 'name: shop\ninclude: [other.yaml]');
-  await assert.rejects(deploy(), /other.yaml has x-skein.variables/);
+  await assert.rejects(deploy(), /other.yaml has "variables" under x-skein/);
   await write('compose.yaml', FILE.replace('cluster', 'clutser'));
   await assert.rejects(deploy(), /expected the word "cluster"/);
 });

@@ -41,7 +41,7 @@ function targetOf(view: View, taskId: string): Target {
     throw failure(
       Code.NOT_FOUND,
       taskId,
-      `service ${name} declares no metrics; set x-skein.metrics.port`,
+      `service ${name} declares no metrics; set "x-skein: { metrics: { port: PORT } }"`,
     );
   }
   const endpoint = metricsEndpointOf(labels);

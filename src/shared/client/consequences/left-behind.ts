@@ -122,7 +122,7 @@ export function* splitFiles(update: Update): Iterable<Finding> {
   for (const use of newAmong(separateFilesOf(after.spec), known)) {
     const text =
       `the replicas of service ${after.name} get a separate ${dataText(use)} on each node. If they only read it, add ":ro". ` +
-      `To give them the same file, ${splitFix(update, undefined)}. If each node should have its own, set "x-skein.bind_mounts: unpinned"`;
+      `To give them the same file, ${splitFix(update, undefined)}. If each node should have its own, set "x-skein: { bind_mounts: unpinned }"`;
     yield { ...left(update, use, text), dangerous: true };
   }
 }
@@ -148,7 +148,7 @@ function* split(update: Update): Iterable<Finding> {
       if (use.kind !== 'volume' || !isCompose || !keepsReplicasApart(after.spec)) continue;
       const text =
         `the replicas of service ${after.name} get a separate ${dataText(use)} on each node. To give them the same data, ` +
-        `${splitFix(update, home)}. If each node should have its own, set "x-skein.mode: per-node" on the volume`;
+        `${splitFix(update, home)}. If each node should have its own, set "x-skein: { mode: per-node }" on the volume`;
       yield { ...left(update, use, text), dangerous: true };
       continue;
     }

@@ -81,4 +81,4 @@ export function omittedFiles(
 }
 
 export const omittedPathsFix = (paths: readonly string[]): string =>
-  `Keep data in a named volume, add ":ro", or accept its loss with "skip: [${paths.join(', ')}]" in x-skein.backup`;
+  `Keep data in a named volume, add ":ro", or accept its loss with "x-skein: { backup: { skip: [${paths.join(', ')}] } }"`;

@@ -82,9 +82,9 @@ export function loadComposeFiles(
   const stack = options.name ?? projectName(parsed, path, outside, notes);
   const variables: Lookup = (name) =>
     name === PROJECT_NAME ? outside.valueOf(name) || stack : outside.valueOf(name);
-  const project = new Project({ outside, files, problems, keepsVariables, hasVariablesKey });
+  const project = new Project({ outside, files, problems, keepsVariables, parsed });
   const profiles = activeProfiles(options.profiles, outside.valueOf('COMPOSE_PROFILES'));
-  const merged = project.load(parsed, variables);
+  const merged = project.load(variables);
   const selected = withProfiles(merged, profiles.union(profilesOf(merged, options.targets)));
   const inactiveProfiles = Object.fromEntries(
     [...entriesOf(treeAt(merged, ['services'])).keys()]

@@ -3,6 +3,7 @@ import { SyntaxProblem } from '../../spec/syntax/problem.ts';
 import { nameFrom } from '../cluster-name.ts';
 import { configTextsIn, scriptsIn } from '../scripts.ts';
 import { interpolated } from '../source/interpolation.ts';
+import { isExtension } from '../source/shapes.ts';
 import type { Entry, Text, Tree } from '../source/tree.ts';
 import { PLACES } from './keys.ts';
 import {
@@ -29,7 +30,7 @@ export function composeFrom(file: Tree, path: string): Tree {
   for (const [key, entry] of entriesOf(tree)) {
     if (key === 'services') parts.push([key, each(entry, (value) => service(value, volumes))]);
     else if (key === 'networks') parts.push([key, each(entry, network)]);
-    else if (!['manager', 'workers', 'volumes'].includes(key) && !key.startsWith('x-'))
+    else if (!['manager', 'workers', 'volumes'].includes(key) && !isExtension(key))
       parts.push([key, entry]);
   }
   for (const [name, settings] of entriesOf(entriesOf(tree).get('volumes')?.value)) {

@@ -107,6 +107,12 @@ export const SERVICE_KEYS: Readonly<Record<string, KeySupport>> = {
   ...Object.fromEntries(SHARED.map((key) => [key, same(key)])),
   ...Object.fromEntries(Object.entries(LOST).map(([key, instead]) => [key, lost(instead)])),
   post_start: { kind: 'refused', instead: "run its commands from the container's command" },
+  pre_start: {
+    kind: 'refused',
+    instead:
+      'make each step a service that this one awaits with depends_on and service_completed_successfully',
+  },
+  umask: { kind: 'refused', instead: "run umask in the container's entrypoint or command" },
   pre_stop: { kind: 'refused', instead: 'handle the stop signal in the container' },
   volume_driver: {
     kind: 'refused',
@@ -282,6 +288,7 @@ export const TOP_KEYS = [
   'configs',
   'include',
   'models',
+  'jobs',
   'x-skein',
 ];
 

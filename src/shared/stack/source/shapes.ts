@@ -216,7 +216,12 @@ const LISTED_MAX = 30;
 
 const EXAMPLE_KEYS = 8;
 
-/** Keys that the shape chooses. Those that begin with `x-` are the file's own, and nobody reads them. */
+export const isReserved = (key: string): boolean => /^x-skein/i.test(key);
+
+/** A key of the file's own, which Skein does not read. */
+export const isExtension = (key: string): boolean => key.startsWith('x-') && !isReserved(key);
+
+/** Keys that the shape chooses, and extensions. */
 export function keys<P extends Parts>(
   parts: P,
   needed: readonly (keyof P & string)[] = [],
@@ -228,7 +233,7 @@ export function keys<P extends Parts>(
     }
     const values: { [K in keyof P]?: Output<P[K]> } = {};
     for (const [name, { place, value }] of tree.kind === 'entries' ? tree.entries : []) {
-      if (name.startsWith('x-')) continue;
+      if (isExtension(name)) continue;
       const part = Object.hasOwn(parts, name) ? parts[name] : undefined;
       const inner = { name, place, problems: spot.problems };
       if (part === undefined) unknownKey(inner, Object.keys(parts));
@@ -255,6 +260,9 @@ function unknownKey({ name, place, problems }: Spot, known: readonly string[]): 
     known.length > LISTED_MAX
       ? 'see docs/reference/cluster-file.md for the valid keys'
       : `valid keys: ${known.join(', ')}`;
-  const hint = meant === undefined ? all : `did you mean "${meant}"?`;
+  const guess = meant === undefined ? all : `did you mean "${meant}"?`;
+  const hint = isReserved(name)
+    ? 'only a Compose file has "x-skein". Rename a key of your own'
+    : guess;
   problems.push({ ...place, text: `unknown key "${name}"; ${hint}` });
 }

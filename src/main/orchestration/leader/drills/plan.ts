@@ -50,7 +50,7 @@ export function subjectOf(view: View, id: string): Subject {
   const fix = skeinCommand('volume', 'update', ...target, '--backup-drill-check', 'COMMAND', name);
   throw failedPrecondition(
     `cannot drill volume ${name}: it has no check, which is a command that fails unless the data is there. ` +
-      `Set x-skein.backup.drill.check, or run: ${fix}`,
+      `Set "x-skein: { backup: { drill: { check: COMMAND } } }", or run: ${fix}`,
   );
 }
 

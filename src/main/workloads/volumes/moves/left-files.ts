@@ -104,7 +104,7 @@ export function* joinedFiles(
       const places = new Set(copies.map((copy) => copyText(view, copy)));
       const text =
         `service ${name} will keep using only one of the written copies of ${printable(file.name)}: ${[...places].join(' and ')}. ` +
-        'Choose it with the placement constraint node.hostname == NODE, or keep them apart with "x-skein.bind_mounts: unpinned"';
+        'Choose it with the placement constraint node.hostname == NODE, or keep them apart with "x-skein: { bind_mounts: unpinned }"';
       yield { ...warning('left-behind', name, file.target, text), dangerous: true };
     }
   }

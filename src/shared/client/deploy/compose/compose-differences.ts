@@ -75,7 +75,7 @@ export const DIFFERENCES = {
     applies: ({ annotations }) => !(DEFAULTS_LABEL in annotations.labels),
   },
   'unhealthy-replaced': {
-    text: 'a task that listens on a port and keeps failing its health check is replaced; for a slow start, raise x-skein.start_timeout (5m)',
+    text: 'a task that listens on a port and keeps failing its health check is replaced; for a slow start, raise start_timeout (5m) under x-skein',
     applies: hasHealthCheck,
   },
   'waits-for-health': {

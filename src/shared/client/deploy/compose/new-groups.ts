@@ -63,8 +63,8 @@ export function whyConstraintsClash(
   return (
     clashing &&
     `no node that suits the others meets the constraints of ${nameIn(clashing)} (${constraintsOfAll([clashing]).join(', ')}). ` +
-      'Change the constraints. For separate data on each node, set "x-skein.mode: per-node" on the volume, ' +
-      'or "x-skein.bind_mounts: unpinned" on the services. If they only read it, mount it with ":ro"'
+      'Change the constraints. For separate data on each node, set "x-skein: { mode: per-node }" on the volume, ' +
+      'or "x-skein: { bind_mounts: unpinned }" on the services. If they only read it, mount it with ":ro"'
   );
 }
 

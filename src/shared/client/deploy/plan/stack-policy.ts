@@ -182,7 +182,7 @@ function* losses(draft: Draft, next: StackPolicy): Iterable<string> {
   for (const { name, settings } of newlyInheriting(draft, next, 'backup')) {
     const own = settings?.backup;
     if (own && (hasHooks(own) || own.drill || (own.keep && !deepEqual(own.keep, ofStack.keep))))
-      yield `volume ${name} loses the hooks, drill or retention of its backups, because the files do not have them; add them to its x-skein.backup`;
+      yield `volume ${name} loses the hooks, drill or retention of its backups, because the files do not have them; add them to its "x-skein: { backup: ... }"`;
   }
 }
 

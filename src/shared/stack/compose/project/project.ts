@@ -6,7 +6,7 @@ import { ConfigError } from '../../problems.ts';
 import type { Lookup } from '../../source/env-file.ts';
 import { withVariables } from '../../source/interpolation.ts';
 import { INCLUDE_DEPTH_MAX, sizeOf } from '../../source/limits.ts';
-import type { SourcePosition, Problem, Tree } from '../../source/tree.ts';
+import { type SourcePosition, type Problem, type Tree, treeAt } from '../../source/tree.ts';
 import { extended, ServiceFile } from './extends.ts';
 import type { Files } from './files.ts';
 import { type Inclusion, inclusionsOf, KINDS, withIncluded } from './include.ts';
@@ -16,7 +16,6 @@ import { movedTo, withBuildContexts } from './paths.ts';
 import { entriesOf, problemAt, withEach, without, wordOf } from '../trees.ts';
 import { errorsIn } from './value-errors.ts';
 import { withInheritedValues } from './variable-files.ts';
-import { variablesKeyIn } from './variables-key.ts';
 
 export type { Source } from './files.ts';
 
@@ -51,9 +50,15 @@ type Parts = {
   readonly files: Files;
   readonly problems: Problem[];
   readonly keepsVariables: boolean;
-  /** Whether a file of the command has `x-skein.variables`. In an included file it has no effect. */
-  readonly hasVariablesKey: boolean;
+  /** The files of the command. Only their top-level `x-skein` has an effect. */
+  readonly parsed: readonly Tree[];
 };
+
+/** The keys of the top-level `x-skein` that an included file's services and volumes rely on. */
+const STACK_WIDE = ['variables', 'backup', 'copies'];
+
+const NO_JOBS =
+  'cannot apply "jobs": it is not supported; define each job under services, with "x-skein: { schedule: ... }", or with a profile for "skein run"';
 
 export class Project {
   readonly #parts: Parts;
@@ -64,9 +69,9 @@ export class Project {
   }
 
   /** @throws ConfigError for a file that is not YAML or exceeds a limit */
-  load(parsed: readonly Tree[], variables: Lookup): Tree {
+  load(variables: Lookup): Tree {
     const context = { folder: '', environment: new Environment(variables), above: [] };
-    const trees = parsed.map((tree) => this.#whole(tree, tree.place, context));
+    const trees = this.#parts.parsed.map((tree) => this.#whole(tree, tree.place, context));
     const whole = withoutResets(trees.reduce((base, over) => this.#merged(base, over, over.place)));
     return withEach(whole, 'services', withOneMountPerTarget);
   }
@@ -84,6 +89,8 @@ export class Project {
   /** @param place where the file is named */
   #whole(parsed: Tree, place: SourcePosition, context: Context): Tree {
     const { outside, problems } = this.#parts;
+    const jobs = entriesOf(parsed).get('jobs');
+    if (jobs !== undefined) problems.push(problemAt(jobs.place, NO_JOBS));
     // As in Compose, `include` comes first: a service may extend an included one.
     const tree = this.#withIncluded(this.#written(parsed, place, context), context);
     const file = this.#serviceFile(tree, context);
@@ -156,8 +163,13 @@ export class Project {
             .map((parsed) => this.#whole(parsed, place, { folder, environment, above }));
         });
         const tree = trees.reduce((base, over) => this.#merged(base, over, place));
-        if (variablesKeyIn(tree) !== undefined && !this.#parts.hasVariablesKey)
-          throw new SyntaxProblem(`${first} has x-skein.variables; set that key in this file too`);
+        for (const key of STACK_WIDE) {
+          const has = (file: Tree): boolean => treeAt(file, ['x-skein', key]) !== undefined;
+          if (has(tree) && !this.#parts.parsed.some(has))
+            throw new SyntaxProblem(
+              `${first} has "${key}" under x-skein; set that key in this file too`,
+            );
+        }
         return this.#bound(withBuildContexts(folder, withoutResets(tree)), environment.valueOf);
       }),
     );

@@ -100,7 +100,7 @@ test('[DOC96] a task waits until it listens on all ports, and replies on those t
 test('[DOC96] an update fails on another port, on loopback, on IPv6 alone, or without a reply', async () => {
   assert.match(
     await errorOf({ listens: () => [81] }),
-    /^start timeout: port 80 accepted no connection within 5m.* on 0.0.0.0:81; .*remove the port from the file, or set x-skein.start_timeout to 0s$/,
+    /^start timeout: port 80 accepted no connection within 5m.* on 0.0.0.0:81; .*remove the port from the file, or set "x-skein: \{ start_timeout: 0s \}"$/,
   );
   for (const host of ['127.0.0.1', '[::]']) {
     const error = await errorOf({ listens: () => [{ host, port: 80, isV6Only: true }] });
@@ -117,7 +117,10 @@ test('[DOC96] without declared ports, any one port will do', async () => {
   assert.equal(await endOf({ ...anywhere, listens: (at) => (at < 100 ? [] : [81]) }), 100);
   const server = { ...anywhere, httpPorts: [80], listens: () => [81, 42_000] };
   assert.equal(await endOf({ ...server, replies: (at) => (at < 200 ? [] : [81]) }), 200);
-  assert.match(await errorOf({ ...anywhere, listens: () => [] }), /on no port; .*intended, set x-/);
+  assert.match(
+    await errorOf({ ...anywhere, listens: () => [] }),
+    /on no port; .*intended, set "x-/,
+  );
 });
 
 test('[DOC96] outside an update, a task counts as running at its start timeout', async () => {

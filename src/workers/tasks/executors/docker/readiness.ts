@@ -23,7 +23,7 @@ const REPORT_MS = 3000;
 /** The engine's own proxy accepts every connection to a mapped port, and closes it if the container refuses. */
 const PROXY_CLOSE_MS = 300;
 const LISTENERS_SHOWN = 5;
-const NO_WAIT = 'set x-skein.start_timeout to 0s';
+const NO_WAIT = 'set "x-skein: { start_timeout: 0s }"';
 
 /** What keeps a task from being ready. */
 type Obstacle = {
