@@ -3,8 +3,9 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { withCluster } from '../src/main/cli/connection.ts';
 import { openControlSocket } from '../src/main/cli/testing/control-socket.ts';
-import { deployFile } from '../src/shared/client/deploy/testing/compose-project.ts';
+import { deployFile, storedSpec } from '../src/shared/client/deploy/testing/compose-project.ts';
 import type * as Deploy from '../src/shared/client/deploy/testing/deploy.ts';
+import { containerOf } from '../src/shared/spec/edit.ts';
 import type * as InMemory from '../src/shared/stack/in-memory.ts';
 import { longTest } from './support/long.ts';
 import { hasCommit, LAST_RELEASE, oldVersion, VERSION_0_5 } from './support/old-version.ts';
@@ -83,7 +84,9 @@ const owner = (content: string) => ({
 
 const USER = {
   services: {
-    loop: { image: 'a', command: 'sh -c "a \\ b"' },
+    loop: { image: 'a', command: 'sh -c "a \\ b"', volumes: ['rows:/d', '/anonymous'] },
+    reader: { image: 'a', volumes: ['rows:/d:ro'] },
+    site: { image: 'a', 'x-skein': routed('a.test') },
     entry: { image: 'a', entrypoint: 'a "b\\n"', command: 'c > d' },
     chain: { image: 'a', command: 'a && b' },
     plain: { image: 'a', command: 'a "b c"' },
@@ -92,12 +95,13 @@ const USER = {
     secret: { image: 'a', secrets: ['infra_rotated'] },
     config: { image: 'a', configs: ['infra_rotated'] },
   },
+  volumes: { rows: {} },
   secrets: { infra_rotated: { external: true }, infra_same: { external: true } },
   configs: { infra_rotated: { external: true } },
 };
 
 longTest(
-  '[MNG99] only the users of a superseded version, and commands that get other words, are updated',
+  '[MNG99] [MNG280] a service of version 0.5 is updated once if its spec differs, and keeps its data',
   needs(VERSION_0_5),
   async () => {
     using undo = new Undo();
@@ -113,9 +117,24 @@ longTest(
         await deployOld(socket.path, name, file);
       const ofOwner = await deployFile(cluster, owner('b'), { name: 'infra' });
       assert.deepEqual([ofOwner.refusals, ofOwner.steps], [[], []]);
-      const { steps } = await deployFile(cluster, USER);
-      const updated = ['chain', 'config', 'entry', 'loop', 'report', 'secret'];
+      const dataOfLoop = async () => {
+        const spec = await storedSpec(cluster, 'loop');
+        const labels = Object.entries(spec.annotations.labels);
+        return [
+          containerOf(spec).mounts,
+          Object.fromEntries(labels.filter(([key]) => key.startsWith('com.skein.data'))),
+        ];
+      };
+      const data = await dataOfLoop();
+      const { steps, changes } = await deployFile(cluster, USER);
+      const updated = ['chain', 'config', 'entry', 'loop', 'report', 'secret', 'site'];
       assert.deepEqual(steps.map(({ name }) => name.slice('s_'.length)).toSorted(), updated);
+      const silent = changes.filter(
+        ({ action, details = [] }) => action === 'updated' && details.length === 0,
+      );
+      assert.deepEqual(silent, []);
+      assert.deepEqual(await dataOfLoop(), data);
+      assert.deepEqual((await deployFile(cluster, USER)).steps, []);
     });
   },
 );
