@@ -77,6 +77,7 @@ services:
     command: [httpd, -f, -h, /site]
     stop_grace_period: 1s
     cpu_shares: 512
+    pull_policy: never
     cpu_quota: 100000
     cpu_period: 50000
     configs: [{ source: site, target: /site/index.html }]

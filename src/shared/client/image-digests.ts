@@ -37,6 +37,8 @@ export type ResolveOptions = {
   readonly warn: (text: string) => void;
   /** Is called instead of `warn` for a service that keeps a digest which may be outdated. */
   readonly onDanger?: (danger: Finding) => void;
+  /** Receives each tag that a service keeps running, although its registry may have another image. */
+  readonly onUncompared?: (tag: string) => void;
   /** Without it, only the client's engine is asked. */
   readonly registries?: Cluster['registries'];
   /** Without it, only the leader is asked. */
@@ -82,7 +84,7 @@ export async function withDigests(
   specs: readonly ServiceSpec[],
   options: ResolveOptions,
 ): Promise<readonly ServiceSpec[]> {
-  if (options.which === 'never') return specs;
+  if (options.which === 'never' && options.onUncompared === undefined) return specs;
   const { services } = await control.ListServices({});
   const stored = new Map(services.map(({ spec }) => [spec.annotations.name, spec]));
   const resolver = new Resolver(control, options);
@@ -130,6 +132,7 @@ class Resolver {
   /** By tag: services that share an image share one request and one warning. */
   readonly #manifests = new Map<string, Promise<Manifest | string>>();
   readonly #warnings = new Set<string>();
+  #hasNoImages: Promise<boolean> | undefined;
   #engine: Promise<ClientEngine | undefined> | undefined;
   /** The registries for which the cluster has a login; undefined if the manager cannot resolve tags for this caller. */
   #clusterLogins: Promise<readonly string[] | undefined> | undefined;
@@ -144,6 +147,7 @@ class Resolver {
     if (isImmutable(imageOf(spec))) return spec;
     const pin = pinOf(candidate);
     const { registries, which } = this.#options;
+    if (which === 'never') return this.#uncompared(candidate, spec);
     const isStored = registryOfImage(imageOf(spec)) === IMAGE_STORE.domain;
     if (isStored && registries !== undefined && (which !== 'changed' || pin === undefined)) {
       try {
@@ -154,14 +158,14 @@ class Resolver {
           throw error;
         const text = `the digest of image ${tagOf(spec)} was not compared, because this token may not deploy`;
         this.#options.warn(`Warning: ${text}\n`);
-        return pin === undefined ? spec : likePin(spec, pin);
+        return this.#uncompared(candidate, pin === undefined ? spec : likePin(spec, pin));
       }
     }
     if (!this.#isWanted(candidate)) {
       // Nodes have a pinned image only under its digest, so they would pull the bare tag again.
-      const isMissing = pullPolicyOf(spec.annotations.labels) === 'missing';
-      const keeps = which === undefined ? isMissing && !candidate.isNamed : which === 'changed';
-      return keeps && pin !== undefined ? likePin(spec, pin) : spec;
+      const isLocal = (pullPolicyOf(spec.annotations.labels) ?? 'always') !== 'always';
+      const keeps = which !== undefined || (isLocal && !candidate.isNamed);
+      return this.#uncompared(candidate, keeps && pin !== undefined ? likePin(spec, pin) : spec);
     }
     this.#engine ??= this.#findEngine();
     const engine = await this.#engine;
@@ -172,7 +176,7 @@ class Resolver {
     const manifest = await lookup;
     if (typeof manifest === 'string') {
       await this.#reportFailure(engine, candidate, manifest);
-      return pin === undefined ? spec : likePin(spec, pin);
+      return this.#uncompared(candidate, pin === undefined ? spec : likePin(spec, pin));
     }
     const image = `${tag}@${manifest.digest}`;
     if (pin !== undefined && imageOf(pin).endsWith(manifest.digest)) return likePin(spec, pin);
@@ -184,6 +188,8 @@ class Resolver {
 
   async whyMissing(spec: ServiceSpec): Promise<string | undefined> {
     const { findEngine = noEngine, environment = process.env } = this.#options;
+    if (pullPolicyOf(spec.annotations.labels) === 'never')
+      return 'no registry is asked with "pull_policy: never"';
     if (hostPullPolicy(environment) === 'missing')
       return 'no registry is asked with DOCKER_SERVICE_PREFER_OFFLINE_IMAGE=1';
     const engine = await findEngine();
@@ -195,16 +201,30 @@ class Resolver {
     const { which, environment = process.env } = this.#options;
     const { spec, stored, isNamed = false } = candidate;
     const isNew = stored === undefined || !isSameTag(stored, spec);
+    const policy = pullPolicyOf(spec.annotations.labels);
+    if (policy === 'never') return false;
     if (which !== undefined) return which === 'always' || (which === 'changed' && isNew);
-    const policy = pullPolicyOf(spec.annotations.labels) ?? hostPullPolicy(environment);
+    if (policy !== undefined) return policy === 'always';
     // Pinning a service that runs by its tag would restart it even though the tag has not moved.
-    return policy === 'always' && (isNew || isNamed || pinOf(candidate) !== undefined);
+    const isHarmless = isNew || isNamed || pinOf(candidate) !== undefined;
+    return isHarmless && hostPullPolicy(environment) === 'always';
+  }
+
+  /** Reports a tag that was not looked up, unless the nodes' own image is the intended one. */
+  async #uncompared({ spec, stored }: Candidate, kept: ServiceSpec): Promise<ServiceSpec> {
+    const { onUncompared, environment = process.env } = this.#options;
+    if (onUncompared === undefined || stored === undefined || !isSameTag(stored, spec)) return kept;
+    const policy = pullPolicyOf(spec.annotations.labels) ?? hostPullPolicy(environment);
+    if (policy === 'always' && !(await (this.#hasNoImages ??= hasOnlyProcesses(this.#control))))
+      onUncompared(tagOf(spec));
+    return kept;
   }
 
   /** Undefined where the default does not apply: nodes then pull by tag. */
   async #findEngine(): Promise<ClientEngine | undefined> {
     const { which, findEngine = noEngine } = this.#options;
-    if (which === undefined && (await hasOnlyProcesses(this.#control))) return undefined;
+    if (which === undefined && (await (this.#hasNoImages ??= hasOnlyProcesses(this.#control))))
+      return undefined;
     return findEngine();
   }
 

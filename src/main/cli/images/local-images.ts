@@ -1,6 +1,6 @@
 /** Built images for a cluster whose nodes all use the engine that built them. */
 import { createHash } from 'node:crypto';
-import { PULL_LABEL } from '../../../shared/model/images/pull-policy.ts';
+import { preferringLocal } from '../../../shared/model/images/pull-policy.ts';
 import { containerOf, withContainer } from '../../../shared/spec/edit.ts';
 import type { Build } from '../../../shared/stack/build.ts';
 import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
@@ -32,9 +32,8 @@ export function withLocalImage(
     await docker.output(['tag', '--', image.id, tagged]);
     const before = stored && containerOf(stored).image;
     if (before !== tagged) await removeOlder(docker, repository, [tagged, before]);
-    const labels = { ...spec.annotations.labels, [PULL_LABEL]: 'missing' };
     return withContainer(
-      { ...spec, annotations: { ...spec.annotations, labels } },
+      { ...spec, annotations: preferringLocal(spec.annotations) },
       { image: tagged },
     );
   });

@@ -16,6 +16,8 @@ import { withHostEngine } from './image-digests.ts';
 import { planPinned } from '../../../workers/http/console/deploy-plan.ts';
 import { readUpload } from '../../../workers/http/console/read-upload.ts';
 import { Node } from '../../../shared/wire/gen/objects.ts';
+import type { Cluster } from '../../../shared/client/cluster.ts';
+import { deployStack, readStack } from '../../api.ts';
 import { lookUp } from './registry-lookup.ts';
 
 const [FIRST, SECOND] = [`sha256:${'1'.repeat(64)}`, `sha256:${'2'.repeat(64)}`];
@@ -65,6 +67,17 @@ describe('image digests', () => {
     writeFileSync(path, `services: { web: { ${service} } }`);
     return path;
   };
+
+  const withLeadersRegistry = (cluster: Cluster): Cluster => ({
+    ...cluster,
+    control: { ...cluster.control, ListNodes: () => Promise.resolve({ nodes: [Node.create({})] }) },
+    registries: {
+      ...cluster.registries,
+      ListRegistryLogins: () => Promise.resolve({ logins: [] }),
+      ResolveImage: () =>
+        digest === undefined ? denied() : Promise.resolve({ digest, platforms: [] }),
+    },
+  });
 
   /** Resolves with whether the stack's service was changed. */
   async function deploy(stack: string, service: string, ...flags: string[]): Promise<boolean> {
@@ -166,6 +179,43 @@ describe('image digests', () => {
     assert.deepEqual(specOf('b_web').task.placement?.platforms, []);
   });
 
+  test('[REG14] pull_policy: always follows the tag of a service without a digest, or fails', async () => {
+    const always = 'image: team/app, pull_policy: always';
+    const byLibrary = (stack: string) => {
+      const files = { 'compose.yaml': `services: { web: { ${always} } }` };
+      const desired = readStack({ name: stack, files });
+      return withCluster(socket.path, (cluster) =>
+        deployStack(withLeadersRegistry(cluster), desired, { isDetached: true }),
+      );
+    };
+    for (const [stack, follow] of [
+      ['cli', () => deploy('cli', always)],
+      ['library', () => byLibrary('library')],
+    ] as const) {
+      digest = undefined;
+      await deploy(stack, 'image: team/app');
+      await assert.rejects(follow(), /cannot resolve image team/);
+      digest = SECOND;
+      await follow();
+      assert.equal(imageOf(`${stack}_web`), `team/app:latest@${SECOND}`);
+      assert.equal(await deploy(stack, always), false);
+    }
+  });
+
+  test('[IMG49] a diff names the tags that it has not compared', async () => {
+    const diff = async (stack: string, ...flags: string[]) =>
+      (await run('stack:diff', ['-c', fileOf('image: nginx'), ...flags, stack])).stdout;
+    const uncompared = 'no changes found; not compared: the image of tag nginx:latest\n';
+    await deploy('seen', 'image: nginx');
+    await deploy('unseen', 'image: nginx', '--resolve-image=never');
+    assert.match(await diff('seen'), /up to date/);
+    assert.equal(await diff('unseen'), uncompared);
+    for (const which of ['never', 'changed'])
+      assert.equal(await diff('seen', `--resolve-image=${which}`), uncompared);
+    digest = undefined;
+    assert.equal(await diff('seen'), uncompared);
+  });
+
   test('another spelling of an image replaces no task, pinned or not', async () => {
     for (const [stack, ...first] of [['pinned'], ['tagged', '--resolve-image=never']] as const) {
       await deploy(stack, 'image: x:1', ...first);
@@ -183,7 +233,8 @@ describe('image digests', () => {
 
   test('pull_policy and the offline variable keep a deploy away from the registry', async () => {
     await deploy('c', 'image: nginx, pull_policy: never');
-    assert.equal(specOf('c_web').annotations.labels[PULL_LABEL], 'missing');
+    assert.equal(specOf('c_web').annotations.labels[PULL_LABEL], 'never');
+    await deploy('c', 'image: nginx, pull_policy: never', '--resolve-image=always');
     process.env['DOCKER_SERVICE_PREFER_OFFLINE_IMAGE'] = '1';
     await deploy('d', 'image: nginx');
     assert.deepEqual(engine.requests, []);
@@ -241,19 +292,9 @@ describe('image digests', () => {
       const files = [{ name: 'compose.yaml', text: `services: { web: { ${service} } }` }];
       const input = { stack, files, compose: ['compose.yaml'], variables: {}, prune: false };
       const desired = readUpload(input).desired ?? assert.fail();
-      return withCluster(socket.path, (cluster) => {
-        const control = {
-          ...cluster.control,
-          ListNodes: () => Promise.resolve({ nodes: [Node.create({})] }),
-        };
-        const registries = {
-          ...cluster.registries,
-          ListRegistryLogins: () => Promise.resolve({ logins: [] }),
-          ResolveImage: () =>
-            digest === undefined ? denied() : Promise.resolve({ digest, platforms: [] }),
-        };
-        return planPinned({ ...cluster, control, registries }, desired, false);
-      });
+      return withCluster(socket.path, (cluster) =>
+        planPinned(withLeadersRegistry(cluster), desired, false),
+      );
     };
     const plannedImage = async (stack: string, service: string) =>
       containerOf((await planOf(stack, service)).desired.services[0] ?? assert.fail()).image;

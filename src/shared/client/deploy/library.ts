@@ -2,6 +2,8 @@
 import type { Cluster } from '../cluster.ts';
 import { type Warning, warningText } from '../consequences/check.ts';
 import { type ConsentOptions, requireConsent } from '../consequences/consent.ts';
+import { pullPolicyOf } from '../../model/images/pull-policy.ts';
+import { withDigests } from '../image-digests.ts';
 import { type Applied, apply as applySteps, requireAccepted } from './apply/apply.ts';
 import { requireApproved } from './apply/approval.ts';
 import { type DriverOptions, ReleaseDriver } from './driver.ts';
@@ -21,6 +23,23 @@ export type DeployOptions = Pick<LockOptions, 'author' | 'signal' | 'onNote'> &
     readonly onPlan?: (plan: Plan) => void | Promise<void>;
   };
 
+/** Pins the services that ask for their tag's newest image. Otherwise a moved tag would be no change. */
+async function withNewestImages(
+  { control, registries }: Cluster,
+  desired: DesiredStack,
+  warn: (text: string) => void,
+): Promise<DesiredStack> {
+  const wanting = desired.services.filter(
+    ({ annotations }) => pullPolicyOf(annotations.labels) === 'always',
+  );
+  if (wanting.length === 0) return desired;
+  const pinned = await withDigests(control, wanting, { which: undefined, registries, warn });
+  return {
+    ...desired,
+    services: desired.services.map((spec) => pinned[wanting.indexOf(spec)] ?? spec),
+  };
+}
+
 /**
  * Deploys as `skein stack deploy` does: locks, plans, runs migrations, waits, and rolls a failed release back.
  *
@@ -28,17 +47,19 @@ export type DeployOptions = Pick<LockOptions, 'author' | 'signal' | 'onNote'> &
  */
 export function deployStack(
   cluster: Cluster,
-  desired: DesiredStack,
+  written: DesiredStack,
   options: DeployOptions = {},
 ): Promise<Released> {
   const { prune = false, atomic = false, timeoutMs = TIMEOUT_MS, onPlan, onNote } = options;
   const settings = { ...options, timeoutMs };
-  const stack = desired.owner.value;
-  const replan = () => planDeploy(cluster, desired, { prune, atomic });
+  const stack = written.owner.value;
   const warn = (warnings: readonly Warning[]): void => {
     for (const warning of warnings) onNote?.(warningText(warning));
   };
   return withStackLock(cluster, { ...settings, stack, action: 'deploy' }, async (lock) => {
+    const pin = () => withNewestImages(cluster, written, (text) => onNote?.(text.trim()));
+    const desired = await resuming(cluster, pin, lock);
+    const replan = () => planDeploy(cluster, desired, { prune, atomic });
     const plan = await resuming(cluster, replan, lock);
     requireAccepted(plan);
     await resuming(cluster, () => requireApproved(cluster, plan), lock);

@@ -6,6 +6,7 @@ import { test } from 'node:test';
 import { MockEngine } from '../../../../test/support/mock-engine.ts';
 import { until } from '../../../../test/support/until.ts';
 import { PULL_LABEL, type PullPolicy } from '../../model/images/pull-policy.ts';
+import { storedImageReference } from '../../model/images/stored-images.ts';
 import { Task } from '../../wire/gen/objects.ts';
 import { ContainerSpec } from '../../wire/gen/specs.ts';
 import { Cancellation } from '../tasks/cancellation.ts';
@@ -76,6 +77,9 @@ test('[DOC3] a tag is pulled for each task; ids and present digests are not', as
     ['web:1', true, 'missing', '', 0],
     ['web:1', true, 'missing', 'always', 2],
     ['web:1', false, 'missing', 'missing', 2],
+    ['web:1', true, 'always', 'never', 0],
+    ['web:1', false, 'always', 'never', 0],
+    [`web:1@sha256:${HEX}`, false, 'always', 'never', 0],
     [`web:1@sha256:${HEX}`, true, 'always', 'always', 0],
     [`web:1@sha256:${HEX}`, false, 'always', '', 2],
     [`sha256:${HEX}`, false, 'always', '', 0],
@@ -87,6 +91,14 @@ test('[DOC3] a tag is pulled for each task; ids and present digests are not', as
     await engine.ensure(image, task);
     assert.equal(engine.pulls.length, pulls, `${image} ${isLocal} ${policy} ${label}`);
   }
+});
+
+test("[DOC3] with the policy never, only the cluster's store is asked for an absent image", async () => {
+  await using engine = await start({ isLocal: false, onPull: (to) => to.end(PULLING) });
+  const task = Task.create({ serviceAnnotations: { labels: { [PULL_LABEL]: 'never' } } });
+  assert.match((await engine.ensure('web:1', task)) ?? '', /"pull_policy: never"/);
+  const stored = storedImageReference({ name: 'shop/web', tag: '1', digest: `sha256:${HEX}` });
+  assert.match((await engine.ensure(stored, task)) ?? '', /no endpoint for stored images/);
 });
 
 const ofVersion = (index: number): Task => Task.create({ serviceId: 's', specVersion: { index } });

@@ -76,7 +76,7 @@ export class EngineImages {
   /** Whether the task runs the engine's copy of its image, if there is one, without a pull. */
   acceptsLocal(task: Task, { image }: ContainerSpec): boolean {
     const policy = pullPolicyOf(task.serviceAnnotations.labels) ?? this.#policy;
-    return policy === 'missing' || image.includes('@') || isImageId(image);
+    return policy !== 'always' || image.includes('@') || isImageId(image);
   }
 
   /**
@@ -94,8 +94,10 @@ export class EngineImages {
     const image = this.#docker.getImage(reference);
     const isLocal = (await callOptional(async () => image.inspect(), cancellation)) !== undefined;
     if (isLocal && this.acceptsLocal(task, spec)) return undefined;
+    const stored = parseStoredImage(spec.image);
+    if (stored === undefined && pullPolicyOf(task.serviceAnnotations.labels) === 'never')
+      return 'the node does not have the image, and the service has "pull_policy: never"';
     try {
-      const stored = parseStoredImage(spec.image);
       if (stored !== undefined) await this.#fetchStored(stored, cancellation.signal);
       else if (isLocal) await this.#refresh(task, spec, cancellation);
       else await this.#pull(spec, cancellation.signal);

@@ -25,6 +25,9 @@ export const NODES = {
       label(worker, ['engine'], { meaning: `\`true\` on workers that apply \`${name}\`` }),
     ]),
   ),
+  obeysNeverPull: label('com.skein.never-pull', ['engine'], {
+    meaning: '`true` on workers that obey `pull_policy: never`',
+  }),
   hasHostAccess: label('com.skein.host-access', ['engine'], {
     meaning: '`true` on workers that support host access',
   }),

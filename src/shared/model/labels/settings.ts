@@ -90,7 +90,7 @@ export const SETTINGS = {
   }),
   pull: label('com.skein.pull', ['service'], {
     deployer: true,
-    value: '`always`, `missing`',
+    value: '`always`, `missing`, `never`',
     meaning: '[`pull_policy`](image-rules.md#local-images)',
   }),
   rebalance: label('com.skein.rebalance', ['service'], {

@@ -169,7 +169,7 @@ export const SERVICE_KEYS: Readonly<Record<string, KeySupport>> = {
   ipc: rule(differs(`\`host\`, \`private\`, \`shareable\`, \`none\` or ${JOIN}. ${ON_WORKERS}`)),
   pull_policy: rule(
     differs(
-      '`always` or `missing`. `never`, `build` and `if_not_present` mean `missing`, and `build` also builds the image; other values are ignored with a warning. See [local images](image-rules.md#local-images)',
+      '`always`, `missing` or `never`. `build` and `if_not_present` mean `missing`, and `build` also builds the image; other values are ignored with a warning. See [local images](image-rules.md#local-images)',
     ),
   ),
   labels: rule({ note: 'Labels of the containers' }),

@@ -40,12 +40,12 @@ import {
 import { CLUSTER } from '../schema.ts';
 import { isStackDataKey } from './stack-data.ts';
 
-/** Compose's values of `pull_policy`. An engine cannot be kept from pulling an image that it lacks. */
+/** Compose's values of `pull_policy`. */
 const PULL_POLICIES: ReadonlyMap<string, PullPolicy> = new Map([
   ['always', 'always'],
   ['missing', 'missing'],
   ['if_not_present', 'missing'],
-  ['never', 'missing'],
+  ['never', 'never'],
   ['build', 'missing'],
 ]);
 
@@ -314,7 +314,7 @@ class Lowering {
     this.#diagnostics.lost(
       place,
       'pull_policy',
-      'use always or missing; each deploy checks the tag',
+      'use always, missing or never; each deploy checks the tag',
     );
     return [];
   }

@@ -1,7 +1,7 @@
 /** Has nodes pull an image before a task needs it, and remembers that they will need it (REG9). */
 import {
   PULL_LABEL,
-  type PullPolicy,
+  preferringLocal,
   pullPolicyOf,
 } from '../../../../shared/model/images/pull-policy.ts';
 import { type Service, Task } from '../../../../shared/wire/gen/objects.ts';
@@ -22,10 +22,12 @@ export type Pulled = Pick<Service, 'id' | 'spec' | 'specVersion'>;
 type Needed = { readonly task: Task; readonly untilMs: number };
 
 /** The parts of a task that a pull depends on. */
-function taskOf({ id, spec, specVersion }: Pulled, policy?: PullPolicy): Task {
+function taskOf({ id, spec, specVersion }: Pulled, prefersLocal = false): Task {
   const { runtime } = spec.task;
   const { image = '', pullOptions } = runtime?.case === 'container' ? runtime.value : {};
-  const pull = policy ?? pullPolicyOf(spec.annotations.labels);
+  const pull = pullPolicyOf(
+    (prefersLocal ? preferringLocal(spec.annotations) : spec.annotations).labels,
+  );
   return Task.create({
     serviceId: id,
     specVersion,
@@ -51,18 +53,18 @@ export class AdvancePulls {
   /**
    * Resolves with why the node lacks the image; empty if it has it.
    *
-   * @param policy instead of the service's own
+   * @param prefersLocal whether a tag that the node has is left as it is
    * @throws RpcError if the node has not answered
    */
   async pull(
     nodeId: string,
     service: Pulled,
     signal: AbortSignal,
-    policy?: PullPolicy,
+    prefersLocal = false,
   ): Promise<string> {
     const { store, links } = this.#context;
     const client = links.client(nodeId, 'ImagePulls');
-    const plain = taskOf(service, policy);
+    const plain = taskOf(service, prefersLocal);
     this.#remember(nodeId, plain);
     const task = store.view((view) => withLoginOfImage(view, plain));
     const options = { timeoutMs: PULL_TIMEOUT_MS, signal: AbortSignal.any([signal]) };

@@ -154,7 +154,7 @@ export class ServicePulls {
   async #pullOn(nodeId: string, service: Pulled, signal: AbortSignal): Promise<string | undefined> {
     try {
       // The task itself looks up a tag that the node has.
-      return await this.#context.pulls.pull(nodeId, service, signal, 'missing');
+      return await this.#context.pulls.pull(nodeId, service, signal, true);
     } catch (error) {
       signal.throwIfAborted();
       if (error instanceof RpcError) return undefined;

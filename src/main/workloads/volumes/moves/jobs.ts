@@ -1,6 +1,6 @@
 /** The jobs that the stored records give to nodes. They depend on nothing else, so every leader lists the same. */
 import { durationMs, durationOf } from '../../../../shared/model/time.ts';
-import { PULL_LABEL } from '../../../../shared/model/images/pull-policy.ts';
+import { preferringLocal } from '../../../../shared/model/images/pull-policy.ts';
 import { leaseOf } from '../../../../shared/model/data/volume-failover.ts';
 import { isWithinNode, movedDataOn } from '../../../../shared/model/data/volume-moves.ts';
 import { DEFAULT_MAX_PAUSE_MS } from '../../../../shared/model/data/volumes.ts';
@@ -181,11 +181,10 @@ function checkJob(operation: VolumeOperation, members: readonly Stored<Operated>
   return { nodeId: operation.source?.nodeId ?? '', job };
 }
 
-/** The node then asks no registry for an image that it has. */
-function withLocalImage(task: Task): Task {
-  const labels = { ...task.serviceAnnotations.labels, [PULL_LABEL]: 'missing' };
-  return { ...task, serviceAnnotations: { ...task.serviceAnnotations, labels } };
-}
+const withLocalImage = (task: Task): Task => ({
+  ...task,
+  serviceAnnotations: preferringLocal(task.serviceAnnotations),
+});
 
 /** Once the home is lost, the failover checks the copy itself, and can use an older one. */
 const expectedCopy = (view: View, { value }: Volume, node: VolumePlace | undefined): string =>

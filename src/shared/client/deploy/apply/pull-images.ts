@@ -1,4 +1,5 @@
 /** The first phase of a deploy: gets the new images to the nodes before anything is changed (REG10). */
+import { pullPolicyOf } from '../../../model/images/pull-policy.ts';
 import { parseStoredImage } from '../../../model/images/stored-images.ts';
 import { RpcError } from '../../../rpc/errors.ts';
 import { containerOf } from '../../../spec/edit.ts';
@@ -63,10 +64,11 @@ async function pullOne(cluster: Cluster, spec: ServiceSpec, options: PullOptions
     throw error;
   }
   if (response.isMissing) {
-    throw new ClientError('refused', [
-      failureText(spec, response),
-      'nothing was changed; check the name and the tag, and for a private registry run "skein registry login"',
-    ]);
+    const fix =
+      pullPolicyOf(spec.annotations.labels) === 'never'
+        ? 'load the image on the nodes, or set "pull_policy: missing"'
+        : 'check the name and the tag, and for a private registry run "skein registry login"';
+    throw new ClientError('refused', [failureText(spec, response), `nothing was changed; ${fix}`]);
   }
   if (response.failures.length > 0) onNote?.(`Warning: ${failureText(spec, response)}`);
 }

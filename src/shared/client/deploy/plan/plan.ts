@@ -31,6 +31,7 @@ import { startedWarning } from '../../consequences/started.ts';
 import { type Consequence, PlannedDeploy } from '../../../wire/gen/consequences.ts';
 import { SharedParts } from '../compose/shared-parts.ts';
 import { planStackPolicy, refuseOmissions } from './stack-policy.ts';
+import { neverPullWarnings, withSupportedPullPolicy } from '../compose/never-pull.ts';
 import { portDangers } from '../warnings/port-dangers.ts';
 import { fieldWarnings } from '../compose/field-keys.ts';
 
@@ -73,7 +74,8 @@ function draftOf(
   }: PlanOptions = {},
 ): Drafted {
   const shared = isRollback ? undefined : new SharedParts(desired, current);
-  const draft = new Draft(shared?.desired ?? desired, current, prune !== false, keep);
+  const supported = withSupportedPullPolicy(shared?.desired ?? desired, current.nodes);
+  const draft = new Draft(supported, current, prune !== false, keep);
   draft.showsValues = showValues;
   draft.isAtomic = atomic;
   draft.refusals.push(...(shared?.refusals ?? []));
@@ -93,6 +95,7 @@ function draftOf(
     ...networkWarnings(draft, objects.networks, remaining),
     ...lostAddressWarnings(draft, objects.networks, remaining),
     ...platformWarnings(draft),
+    ...neverPullWarnings(desired, current.nodes),
     ...fieldWarnings(draft, remaining),
   );
   const retired = current.services.filter((each) => draft.runs.retired?.includes(nameOf(each)));
