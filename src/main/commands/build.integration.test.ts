@@ -1,5 +1,6 @@
 /** Building and sending images, with a fake `docker` command and a fake image store. */
 import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import {
   appendFileSync,
@@ -11,7 +12,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { zstdDecompressSync } from 'node:zlib';
 import { Config } from '@oclif/core';
@@ -183,17 +184,75 @@ test('[IMG46] an engine that does not reach the listener gets no tag, and is ask
   assert.deepEqual(await commands([BASE, Buffer.from('third')]), ['save']);
 });
 
-test('dry runs and diffs build nothing, and show no change of the image', async (t) => {
+test('[IMG49] dry runs and diffs build nothing, and without Git say that the sources were not compared', async (t) => {
   const { docker, run, write, deploy } = await setUp(t);
   const first = await deploy(WEB, '--dry-run');
   assert.match(first.stdout, /service shop_web/);
-  assert.doesNotMatch(first.stderr, /was not built/, 'a new service has no changes to show');
+  assert.doesNotMatch(first.stdout, /not compared/, 'a new service has no changes to show');
   assert.deepEqual(docker.takeCalls(/./), []);
   await deploy(WEB);
   docker.takeCalls(/./);
   const { stdout, stderr } = await run('stack:diff', '-c', write(WEB), '--format=json', 'shop');
   assert.deepEqual([stdout, docker.takeCalls(/./)], ['', []]);
-  assert.match(stderr, /service web was not built/);
+  assert.match(stderr, /not compared: the sources of web/);
+  const { stdout: text } = await deploy(WEB, '--dry-run');
+  assert.equal(text, 'no changes found; not compared: the sources of web\n');
+});
+
+test('[IMG48] a diff shows the services and migrations whose sources have changed', async (t) => {
+  const { directory, docker, run, write, deploy } = await setUp(t);
+  const repository = join(directory, 'repository');
+  const edit = (path: string, text = randomBytes(4).toString('hex')): void => {
+    mkdirSync(dirname(join(repository, path)), { recursive: true });
+    writeFileSync(join(repository, path), text);
+  };
+  const git = (...args: string[]) =>
+    execFileSync('git', ['-c', 'user.name=a', '-c', 'user.email=a@a.test', ...args], {
+      cwd: repository,
+    });
+  const commit = (): void => {
+    git('add', '.');
+    git('commit', '-qm', 'edit');
+  };
+  const text = `services:
+    web: { build: repository/app, image: app, pull_policy: build }
+    migrate: { image: app, deploy: { mode: replicated-job } }
+    other: { build: { context: repository/other, dockerfile: ../Otherfile } }`;
+  const diff = async (...flags: string[]) =>
+    (await run('stack:diff', '-c', write(text), ...flags, 'shop')).stdout;
+  const updated = async () => (await diff()).match(/(?<=^update service shop_)\w+/gm)?.toSorted();
+  for (const path of ['app/main.js', 'other/main.js', 'Otherfile']) edit(path);
+  edit('app/.dockerignore', '*.md');
+  git('init', '-q');
+  commit();
+  await deploy(text);
+  docker.takeCalls(/./);
+  for (const path of ['README', 'app/notes.md']) edit(path);
+  commit();
+  assert.match(
+    await diff(),
+    /^no changes found; not compared: the base images, .* of web, other, migrate\n$/,
+  );
+  edit('app/main.js');
+  assert.deepEqual(await updated(), ['migrate', 'web']);
+  commit();
+  assert.match(
+    await diff(),
+    /shop_migrate\n +image: rebuild, because main.js has changed since commit \w{7}\n +run /,
+  );
+  assert.match(
+    await diff('--format=json'),
+    /^\{"action":"updated","kind":"service","name":"shop_web"/m,
+  );
+  edit('Otherfile');
+  assert.deepEqual(await updated(), ['migrate', 'other', 'web']);
+  assert.deepEqual(docker.takeCalls(/^build/), []);
+  git('checkout', '-q', '.');
+  rmSync(join(repository, '.git'), { recursive: true });
+  edit('README');
+  git('init', '-q');
+  commit();
+  assert.match(await diff(), /^no changes found; not compared: the sources of web/);
 });
 
 test("a service that runs a registry's image is built only with --build or --push", async (t) => {

@@ -15,6 +15,7 @@ export async function withReloadedImages(
   { control, registries }: Cluster,
   desired: DesiredStack,
   terminal: Terminal,
+  onUncompared?: (tag: string) => void,
 ): Promise<DesiredStack> {
   const byTag = desired.services.filter((spec) => !isImmutable(containerOf(spec).image));
   if (byTag.length === 0) return desired;
@@ -28,6 +29,7 @@ export async function withReloadedImages(
     (await unless(Code.UNIMPLEMENTED, registries.ListMixedImages(request))) ?? {};
   const specsOf = (ids: readonly string[]): readonly ServiceSpec[] =>
     services.flatMap(({ id, spec }) => (ids.includes(id) ? spec : []));
+  for (const spec of specsOf(uncheckedIds)) onUncompared?.(containerOf(spec).image);
   if (uncheckedIds.length > 0) {
     const names = namesText(specsOf(uncheckedIds).map(({ annotations }) => annotations.name));
     terminal.err(

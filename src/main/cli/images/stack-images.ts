@@ -38,6 +38,8 @@ export type StackImageOptions = DockerOptions & {
   readonly flags: BuildFlags;
   /** Services keep the images that they have. */
   readonly isDryRun?: boolean;
+  /** In a dry run, receives each deployed service whose image a deploy may replace. */
+  readonly onUnbuilt?: (build: Build, stored: ServiceSpec) => void;
   /** All nodes use the engine that builds, so nothing is sent. */
   readonly sharesEngine?: boolean;
 };
@@ -190,13 +192,11 @@ class StackImages {
 
   async specOf(job: Job): Promise<ServiceSpec> {
     const { build, spec, stored, platforms } = job;
-    const { terminal, isDryRun = false, sharesEngine = false } = this.#options;
+    const { onUnbuilt, isDryRun = false, sharesEngine = false } = this.#options;
     if (this.#needsNoImage) return spec;
     if (isDryRun) {
       if (stored === undefined) return spec;
-      terminal.err(
-        `Note: the image of service ${build.key} was not built, so changes to its sources are not shown\n`,
-      );
+      onUnbuilt?.(build, stored);
       const found = this.#options.flags['no-build'] ? await this.#localImages(job) : [];
       const kept = withImageOf(spec, stored);
       return found ? withOrigin(kept, await this.#originOf(job, found), false) : kept;

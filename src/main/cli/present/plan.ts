@@ -13,10 +13,12 @@ const TO_DO = { created: 'create', updated: 'update', removed: 'remove', kept: '
 export const summaryOf = (changes: readonly Change[]): string =>
   textOf(changes, ({ action, kind, name }) => `${kind} ${name} ${action}`);
 
-/** The changes that are planned. */
-export const planOf = (changes: readonly Change[]): string =>
-  textOf(changes, ({ action, kind, name }) =>
-    action === 'unchanged' ? '' : `${TO_DO[action]} ${kind} ${name}`,
+/** The changes that are planned. @param uncompared what may differ, although the plan does not show it */
+export const planOf = (changes: readonly Change[], uncompared: readonly string[] = []): string =>
+  textOf(
+    changes,
+    ({ action, kind, name }) => (action === 'unchanged' ? '' : `${TO_DO[action]} ${kind} ${name}`),
+    uncompared,
   );
 
 const NAMES_SHOWN = 8;
@@ -173,14 +175,24 @@ export function linesOnceOn(terminal: Terminal): (text: string) => void {
   };
 }
 
-function textOf(changes: readonly Change[], title: (change: Change) => string): string {
+function textOf(
+  changes: readonly Change[],
+  title: (change: Change) => string,
+  uncompared: readonly string[] = [],
+): string {
   const shown = changes.filter(({ action }) => action !== 'unchanged');
   const isSame = shown.every(({ action }) => action === 'kept');
+  const gaps = uncompared.length === 0 ? [] : [`not compared: ${uncompared.join('; ')}`];
+  const verdict =
+    gaps.length === 0
+      ? 'nothing to change: the cluster is up to date'
+      : `no changes found; ${gaps.join('')}`;
   return printedLines([
-    ...(isSame ? ['nothing to change: the cluster is up to date'] : []),
+    ...(isSame ? [verdict] : []),
     ...shown.flatMap((change) => [
       title(change),
       ...(change.details ?? []).map((detail) => `    ${detail}`),
     ]),
+    ...(isSame ? [] : gaps),
   ]);
 }

@@ -5,7 +5,7 @@ import { stackArgument } from '../../cli/flags/arguments.ts';
 import { ClientCommand } from '../../cli/base-commands/client-command.ts';
 import { refuseDangerousFlag, reportDangers } from '../../cli/confirm.ts';
 import { withCluster } from '../../cli/connection.ts';
-import { planOf } from '../../cli/present/plan.ts';
+import { DryRun } from '../../cli/deploy/dry-run.ts';
 import { refuseUnnamedOverride } from '../../cli/project-sources.ts';
 import { makeOrdinary } from '../../cli/deploy/ordinary.ts';
 import { planStack } from '../../cli/deploy/stack-plan.ts';
@@ -15,7 +15,7 @@ import { desiredStack, desiredStackFlags, printVariables } from '../../cli/stack
 export class StackDiffCommand extends ClientCommand {
   static override summary = 'Show what "skein stack deploy" would change';
   static override description =
-    'Builds and changes nothing. If the deploy would be refused, fails and prints the reasons. Values of ' +
+    'Builds and changes nothing; a built service counts as changed if Git shows that its sources have changed. If the deploy would be refused, fails and prints the reasons. Values of ' +
     'environment variables are not shown.';
 
   static override examples = [
@@ -54,19 +54,17 @@ export class StackDiffCommand extends ClientCommand {
     const selection = await this.selectCluster(written.context);
     printVariables(this.terminal, written);
     await withCluster(selection.socket, async (cluster) => {
-      const dryRun = { ...flags, 'dry-run': true };
+      const planFlags = { ...flags, 'dry-run': true };
+      const dryRun = new DryRun();
       if (written.listedBy === 'name')
-        await makeOrdinary(cluster, written.owner.value, dryRun, this.terminal);
+        await makeOrdinary(cluster, written.owner.value, planFlags, this.terminal);
       const { plan } = await planStack(
         cluster,
         await limitedTo(cluster, written, flags.service ?? []),
-        { ...dryRun, isRemote: selection.addresses.length > 0 },
+        { ...planFlags, dryRun, isRemote: selection.addresses.length > 0 },
         this.terminal,
       );
-      if (flags.format === 'text') this.terminal.out(planOf(plan.changes));
-      for (const change of flags.format === 'json' ? plan.changes : []) {
-        if (change.action !== 'unchanged') this.print(JSON.stringify(change));
-      }
+      dryRun.print(plan, this.terminal, flags.format === 'json');
       reportDangers(plan, flags, this.terminal);
     });
   }

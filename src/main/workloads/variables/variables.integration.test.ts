@@ -162,7 +162,7 @@ test('stored variables', async (t) => {
     const [web] = (await admin.control.ListServices({})).services;
     assert.ok(containerOf(web?.spec ?? assert.fail()).env.includes(`URL=db://${SECRET}`));
     const same = await diff(FILE);
-    assert.match(same.stdout, /nothing to change/);
+    assert.match(same.stdout, /no changes found; not compared/);
     assert.match(same.stderr, /values of variables .* were not compared/);
     const input = new FakeTerminal({ input: SECRET });
     await project.run('env:set', ['--stack', 'shop', 'ADDED'], input);
@@ -178,7 +178,7 @@ test('stored variables', async (t) => {
     x-skein: { routes: [{ host: shop.localhost, tls: "off", headers: { X-Key: "a, b" } }] }`);
     assert.match((await diff(commands)).stdout, /command: added/);
     await project.deploy(commands, '--detach');
-    assert.match((await diff(commands)).stdout, /nothing to change/);
+    assert.match((await diff(commands)).stdout, /no changes found; not compared/);
     const edited = await diff(commands.replace('command: [run, $KEY]', 'user: ana'));
     assert.deepEqual(edited.stdout.match(/(?<=^ +)[\w.]+: .*/gm), [
       'command: removed',

@@ -188,7 +188,7 @@ test('a deployer', async (t) => {
     await deploy(root, withVariables('PW=a'), 'seen');
     const path = join(directory.path, 'compose.yaml');
     const same = await skein(reader, 'stack:diff', '-c', path, 'seen');
-    assert.match(same, /variables .* were not compared.*\nnothing to change/);
+    assert.match(same, /variables .* were not compared.*\nno changes found; not compared: /);
     assert.doesNotMatch(await skein(root, 'stack:diff', '-c', path, 'seen'), /not compared/);
     writeFileSync(path, withVariables('PW=a, NEW=b'));
     const changed = await skein(reader, 'stack:diff', '-c', path, 'seen');

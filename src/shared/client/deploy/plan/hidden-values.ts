@@ -21,6 +21,10 @@ export async function limitsOfCaller({
 export const notComparedWarning = (what: string, names: Iterable<string>): string =>
   `${what} were not compared, because this token may not deploy: ${[...names].join(', ')}`;
 
+/** What one of these warnings says was not compared. Undefined for any other warning. */
+export const uncomparedIn = (warning: string): string | undefined =>
+  /^(.+?) were not compared, because this token /.exec(warning)?.[1];
+
 /** The spec as the caller would see it if it were stored. A new variable keeps its value, because a bare name unsets it. */
 export function withHiddenValues(spec: ServiceSpec, stored: ServiceSpec | undefined): ServiceSpec {
   if (stored === undefined) return spec;
