@@ -55,12 +55,12 @@ async function isCompared(seed: number): Promise<boolean> {
     Object.entries(shell).filter(([each]) => !inFile.includes(each)),
   );
   const defaults = [...NAMES, 'STORED'].filter((each) => environment[each] === undefined);
-  const dotEnv = await project.write(
-    '.env',
-    defaults.map((each) => `${each}=x\n`).join('') + inFile,
-  );
+  const text = defaults.map((each) => `${each}=x\n`).join('') + inFile;
+  const dotEnv = await project.write('.env', text);
+  // An import refuses this setting, which the checkout keeps below.
+  const stored = await project.write('stored.env', text.replace(/^COMPOSE_PROFILES=.*/gm, ''));
   const name = `seed${seed}`;
-  const imported = project.run('env:import', ['--stack', name, dotEnv]);
+  const imported = project.run('env:import', ['--stack', name, stored]);
   const isImported = await imported.then(Boolean, (error: unknown) => {
     const refusal = /.env is invalid|refers to a variable that has no value/;
     assert.match(String(error), refusal, `seed ${seed}`);

@@ -1,7 +1,8 @@
 /**
  * A history of `env import`, `env set` and `env rm` gives the values that Docker Compose reads from an equally edited
- * file, with each definition before its uses. Skein's commands run in a shell that has other values, and Compose in an
- * empty one. `SEED=N` begins at another seed.
+ * file, with each definition before its uses. The edits run in a shell that has other values, which they must ignore.
+ * A deploy in such a shell, and one from a fresh checkout after a single import, agree with Compose or fail.
+ * `SEED=N` begins at another seed.
  */
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
@@ -164,9 +165,10 @@ const lacks = (file: File, names: 'requires' | 'mayRequire' | 'onceRequired'): b
 const mayFail = ({ file, input }: Edit, error: string): boolean =>
   lacks(file, 'mayRequire') ||
   (/no earlier line sets/.test(error) &&
-    /^(?:export )?(\w+)=(?:.|\n(?!(?:export )?\w+=))*\$\{?\1\b/m.test(input)) ||
+    /^(?:export )?(\w+)=(?:.|\n(?!(?:export )?(?!hunter)\w+=))*\$\{?\1\b/m.test(input)) ||
   (/which a later line changes/.test(error) &&
     /^(?:export )?(\w+)=[^]*\$\{?\1\b[^]*^(?:export )?\1=/m.test(input)) ||
+  (/before the line that sets it/.test(error) && /\$\{?(\w+)[^]*^(?:export )?\1=/m.test(input)) ||
   (/cannot join/.test(error) &&
     /^(?:export )?(\w+)=[^]*^(?:export )?\1=[^]*\$\{\1:/m.test(input)) ||
   // An earlier line's line break cannot become part of a default.
@@ -179,7 +181,14 @@ after(async () => {
   cluster[Symbol.dispose]();
   await socket[Symbol.asyncDispose]();
 });
-for (const name of [...NAMES, 'note']) process.env[name] = 'of-the-shell';
+
+function inOtherShell(): Disposable {
+  const names = [...NAMES, 'note'];
+  for (const name of names) process.env[name] = 'of-the-shell';
+  return {
+    [Symbol.dispose]: () => names.forEach((name) => Reflect.deleteProperty(process.env, name)),
+  };
+}
 
 const COMPOSE_FILE =
   'x-skein: { variables: cluster }\nservices: { web: { image: app, env_file: .env } }';
@@ -189,14 +198,64 @@ const valuesOf = (spec: ServiceSpec | undefined): unknown =>
     containerOf(spec ?? assert.fail()).env.map((entry) => entry.split(/=(.*)/s, 2)),
   );
 
-/** The environment in the spec that a deploy would send. */
-async function planned(name: string, path: string): Promise<unknown> {
-  const sources = [{ path, bytes: Buffer.from(COMPOSE_FILE) }] as const;
+/** The environment of each service in the specs that a deploy would send. */
+async function environments(name: string, path: string, text: string, environment = {}) {
+  const sources = [{ path, bytes: Buffer.from(text) }] as const;
   const { result } = await readWithVariables(
-    { sources, around: machine, name, cluster, fetch: 'always' },
+    { sources, around: { ...machine, environment }, name, cluster, fetch: 'always' },
     (around) => readComposeFiles(sources, around, { name, profiles: [] }),
   );
-  return valuesOf(result.services[0]);
+  return result.services.map(valuesOf);
+}
+
+const planned = async (name: string, path: string): Promise<unknown> =>
+  (await environments(name, path, COMPOSE_FILE))[0];
+
+/** The same for Compose, which prints a dollar sign twice. Undefined if it refuses the project. */
+async function environmentsOfCompose(directory: string, shell: Record<string, string>) {
+  const answer = await composeConfig(directory, [], shell);
+  if (!('json' in answer)) return undefined;
+  const { services } = JSON.parse(answer.json.replaceAll('$$', '$'));
+  return Object.keys(services).map((key): unknown => services[key].environment);
+}
+
+/** Imports one file. Then a checkout that lacks it deploys, with one variable in the shell. */
+async function compareCheckout(seed: number): Promise<'same' | 'refused' | 'invalid'> {
+  const [dice, stack] = [new Dice(seed), `checkout${seed}`];
+  await using project = await openProject(socket.path);
+  const [used, other] = ['B', 'A'];
+  const uses = `${used}=${template(dice, [other]).text}\n`;
+  const sets = line(dice, other, [PROJECT_NAME]).text;
+  const lines = dice.pick([[uses], [sets, uses], [sets, uses], [uses, sets]]);
+  const setting = dice.pick(['', '', '', '', 'COMPOSE_PROFILES=queue\n', 'COMPOSE_PROFILES=\n']);
+  const input = setting + lines.join('');
+  // Compose reads .env before it knows the project's name.
+  const shell = {
+    [PROJECT_NAME]: stack,
+    ...(dice.chance(0.5) && { [other]: dice.pick(['', 'of-the-shell']) }),
+  };
+  const web = { image: 'app', environment: { VALUE: `\${${used}}` } };
+  const services = { web, worker: { ...web, profiles: ['queue'] } };
+  const text = JSON.stringify({ name: stack, 'x-skein': { variables: 'cluster' }, services });
+  const path = await project.write('compose.yaml', text);
+  const shown = `seed ${seed}: ${JSON.stringify(shell)}\n${input}`;
+  const deployed = await project
+    .run('env:import', ['-c', path, '-'], new FakeTerminal({ input }))
+    .then(() => environments(stack, path, text, shell))
+    .catch(String);
+  if (typeof deployed === 'string') {
+    const isExplained =
+      (/your shell/.test(deployed) && other in shell) ||
+      (/COMPOSE_PROFILES/.test(deployed) && setting.includes('queue')) ||
+      (/before the line that sets it/.test(deployed) && (lines[1] === sets || /\$\{?B/.test(sets)));
+    assert.ok(!deployed.includes(WORD), shown);
+    if (isExplained) return 'refused';
+    assert.match(deployed, /has no value|no earlier line|lead back/, shown);
+    return 'invalid';
+  }
+  await project.write('.env', input);
+  assert.deepEqual(deployed, await environmentsOfCompose(project.path, shell), shown);
+  return 'same';
 }
 
 /** @returns the number of edits that were applied, and of those that were refused */
@@ -206,6 +265,7 @@ async function compare(seed: number): Promise<readonly [number, number]> {
   const path = await project.write('compose.yaml', COMPOSE_FILE);
   let history = `seed ${seed}`;
   const run = async ({ words: [verb, ...words], input }: Omit<Edit, 'file'>) => {
+    using _ = inOtherShell();
     const terminal = new FakeTerminal({ input });
     const name = verb === 'set' ? 'env:set' : verb === 'rm' ? 'env:rm' : 'env:import';
     const error = await project
@@ -277,5 +337,17 @@ test(
     }
     t.diagnostic(`from seed ${TEST_SEED}: ${applied} edits were applied, and ${refused} refused`);
     assert.ok(applied > refused);
+  },
+);
+
+test(
+  '[ENV6] [ENV12] [ENV28] after an import, a fresh checkout in any shell deploys what Compose would, or a command fails',
+  { skip: !hasCompose() && NO_COMPOSE },
+  async (t) => {
+    const counts = { same: 0, refused: 0, invalid: 0 };
+    for (let at = 0; at < SEEDS; at += 1)
+      counts[await compareCheckout(Number(TEST_SEED) + at)] += 1;
+    t.diagnostic(`from seed ${TEST_SEED}: ${JSON.stringify(counts)}`);
+    assert.ok(counts.same + counts.refused > counts.invalid);
   },
 );

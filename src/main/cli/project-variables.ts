@@ -51,11 +51,14 @@ async function fetchFrom(cluster: Cluster, stack: string, reading: Reading): Pro
   try {
     const { variables, removed } = await fetchVariables(cluster, stack);
     const values = new Map(variables.map(({ name, value }) => [name, value]));
+    const templates = new Map(
+      variables.flatMap(({ name, template }) => (template ? [[name, template]] : [])),
+    );
     return {
       count: values.size,
       values,
       removed,
-      stored: new StoredVariables({ stack: owner, values }),
+      stored: new StoredVariables({ stack: owner, values, templates }),
     };
   } catch (error) {
     if (reading.fetch !== 'names' || !hasCode(error, Code.PERMISSION_DENIED)) throw error;
@@ -78,10 +81,11 @@ function attempt<T>(read: () => T): T | ConfigError {
 }
 
 function refuseConflicts(stack: string, { conflicts }: StoredVariables): void {
-  const lines = Array.from(conflicts, ([name, from]) => {
+  const lines = Array.from(conflicts, ([name, { from, through }]) => {
     const [source, fix] =
       from === 'shell' ? ['your shell', 'Unset it'] : ['an --env-file', 'Remove it there'];
-    return `${name} is stored for stack ${stack}, and ${source} has another value. ${fix}, or run "skein env set --stack ${stack} ${name}"`;
+    const use = through === undefined ? 'is stored for' : `is used by the stored ${through} of`;
+    return `${name} ${use} stack ${stack}, and ${source} has another value. ${fix}, or run "skein env set --stack ${stack} ${name}"`;
   });
   if (lines.length > 0) throw new CommandError(lines);
 }

@@ -21,7 +21,7 @@ export function variableProblem({ name, value, template }: Definition): string |
   if (!/^(?!#)[^\s=\p{C}]+$/u.test(name))
     return 'a name must not be empty, begin with #, or contain =, spaces or control characters';
   if (isComposeSetting(name))
-    return `${name} is a setting of Compose; keep it in .env or in the shell`;
+    return `${name} is a setting of Compose, which cannot be stored; set it in the shell of every deploy`;
   return (template || value).includes('\0')
     ? `the value of ${name} contains a NUL character`
     : undefined;

@@ -116,10 +116,10 @@ export class Outside {
     Object.hasOwn(this.#around.environment, name) ? this.#around.environment[name] : undefined;
 
   /** A variable of this process, of the `.env` beside the file, which is read on first use, or a stored one. */
-  readonly valueOf: Lookup = (name) => {
-    const local = this.#local(name);
-    return this.#stored === undefined ? local?.value : this.#stored.valueOf(name, local);
-  };
+  readonly valueOf: Lookup = (name) =>
+    this.#stored === undefined
+      ? this.#local(name)?.value
+      : this.#stored.valueOf(name, (each) => this.#local(each));
 
   #local(name: string): LocalValue | undefined {
     const ofProcess = this.#ofProcess(name);
@@ -389,7 +389,8 @@ export class Outside {
         'cannot read .env with "format: raw": the stored variables replace it; store them with "skein env import --format raw", and remove the format here',
       );
     }
-    const values = this.#stored.all(this.#around.envFiles ? this.#ownDotEnv() : new Map());
+    const ofEnvFiles = this.#around.envFiles ? this.#ownDotEnv() : new Map<string, string>();
+    const values = this.#stored.all(ofEnvFiles, (name) => this.#local(name));
     for (const value of values.values())
       this.budget.spend(place, { values: 1, text: value.length });
     return values;

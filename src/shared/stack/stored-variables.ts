@@ -1,10 +1,36 @@
 /** The variables that the cluster stores for a stack, during one reading of its files (ENV9). */
 import { isComposeSetting } from '../model/variables.ts';
+import { SyntaxProblem } from '../spec/syntax/problem.ts';
+import type { Lookup } from './source/env-file.ts';
+import { interpolated } from './source/interpolation.ts';
 
 /** A value that is set on this machine, and where. */
 export type LocalValue = { readonly value: string; readonly from: 'shell' | 'env-file' };
 
-type Fetched = { readonly stack: string; readonly values: ReadonlyMap<string, string> };
+type LocalLookup = (name: string) => LocalValue | undefined;
+
+type Fetched = {
+  readonly stack: string;
+  readonly values: ReadonlyMap<string, string>;
+  /** Of the values that refer to other variables. */
+  readonly templates?: ReadonlyMap<string, string>;
+};
+
+type Conflict = {
+  readonly from: LocalValue['from'];
+  /** The stored variable whose reference uses the name, unless the files use the name itself. */
+  readonly through?: string;
+};
+
+/** Undefined if a required variable is missing. */
+function filled(template: string, valueOf: Lookup): string | undefined {
+  try {
+    return interpolated(template, { valueOf, missing: () => '', hasShortForm: true });
+  } catch (error) {
+    if (error instanceof SyntaxProblem) return undefined;
+    throw error;
+  }
+}
 
 /** Stands in for each value that the caller may not read. */
 const HIDDEN = 'hidden';
@@ -16,6 +42,8 @@ const HIDDEN = 'hidden';
 export class StoredVariables {
   readonly #stack: string | undefined;
   readonly #values: ReadonlyMap<string, string> | undefined;
+  /** The templates that have not been compared with this machine's values. */
+  readonly #unchecked: Map<string, string>;
   readonly #areHidden: boolean;
   /** Whether the files have `x-skein.variables: cluster`. */
   isRequested = false;
@@ -23,14 +51,15 @@ export class StoredVariables {
   isNeeded = false;
   /** The names that the stack's name or context depends on. */
   readonly selecting = new Set<string>();
-  /** The names that the files use, and that have another value on this machine. */
-  readonly conflicts = new Map<string, LocalValue['from']>();
+  /** The names that the files use, also through references, and that have another value on this machine. */
+  readonly conflicts = new Map<string, Conflict>();
   /** The names whose stand-in the files have used. */
   readonly hidden = new Set<string>();
 
   constructor(fetched?: Fetched, areHidden = false) {
     this.#stack = fetched?.stack;
     this.#values = fetched?.values;
+    this.#unchecked = new Map(fetched?.templates);
     this.#areHidden = areHidden;
   }
 
@@ -59,25 +88,46 @@ export class StoredVariables {
       : 'set it in the shell or with --env-file';
   }
 
-  valueOf(name: string, local: LocalValue | undefined): string | undefined {
+  valueOf(name: string, localOf: LocalLookup): string | undefined {
+    const local = localOf(name);
     if (local !== undefined) {
       this.#compare(name, local);
       return local.value;
     }
     if (this.awaits(name)) this.isNeeded = true;
     if (this.#areHidden && this.has(name)) this.hidden.add(name);
+    this.#compareReferences(name, localOf);
     return this.#values?.get(name);
   }
 
-  /** For `env_file: .env`. It takes no value from the shell, so only the env files of the command can conflict. */
-  all(ofEnvFiles: ReadonlyMap<string, string>): ReadonlyMap<string, string> {
+  /** For `env_file: .env`. The shell replaces none of its lines, but counts in their references. */
+  all(ofEnvFiles: ReadonlyMap<string, string>, localOf: LocalLookup): ReadonlyMap<string, string> {
     if (this.#values === undefined) this.isNeeded = true;
     for (const [name, value] of ofEnvFiles) this.#compare(name, { value, from: 'env-file' });
+    for (const name of this.#unchecked.keys()) this.#compareReferences(name, localOf);
     return this.#values ?? new Map();
   }
 
   #compare(name: string, { value, from }: LocalValue): void {
     if (!this.#areHidden && this.has(name) && this.#values?.get(name) !== value)
-      this.conflicts.set(name, from);
+      this.conflicts.set(name, { from });
+  }
+
+  /** Compose would look up the references of a used value on this machine first, and so might give another value. */
+  #compareReferences(through: string, localOf: LocalLookup): void {
+    const template = this.#unchecked.get(through);
+    if (template === undefined) return;
+    this.#unchecked.delete(through);
+    // The only setting of Compose in a template is the stack's name, which no machine changes.
+    const storedOf: Lookup = (name) => (isComposeSetting(name) ? name : this.#values?.get(name));
+    const differing = new Map<string, LocalValue>();
+    const here = filled(template, (name) => {
+      const local = isComposeSetting(name) ? undefined : localOf(name);
+      if (local === undefined) this.#compareReferences(name, localOf);
+      else if (local.value !== storedOf(name)) differing.set(name, local);
+      return local?.value ?? storedOf(name);
+    });
+    if (here === filled(template, storedOf)) return;
+    for (const [name, { from }] of differing) this.conflicts.getOrInsert(name, { from, through });
   }
 }

@@ -30,7 +30,8 @@ function requireName(name: string): void {
   throw new SyntaxProblem('this line does not begin with the name of a variable; use NAME=VALUE');
 }
 
-type Part = string | (Omit<Reference, 'other'> & { readonly other: readonly Part[] });
+type Use = Omit<Reference, 'other'> & { readonly other: readonly Part[] };
+type Part = string | Use;
 
 /** Without empty texts, and with adjacent ones joined. */
 function joined(parts: readonly Part[]): readonly Part[] {
@@ -70,6 +71,9 @@ type Line = {
   readonly place: SourcePosition;
   /** The earlier lines that its references meant when it was read. */
   readonly uses: ReadonlySet<Line>;
+  /** The references that Compose evaluates in it while no line has set their names. */
+  readonly unset: ReadonlySet<Use>;
+  readonly isEmpty: boolean;
 };
 
 /** The variables of an env file, as templates. A later line replaces an earlier one. */
@@ -93,20 +97,46 @@ class Templates {
       throw this.#unclear(name);
     const last = this.byName.get(name);
     const isRepeated = last?.template === result && last.uses.symmetricDifference(uses).size === 0;
-    if (!isRepeated) this.byName.set(name, { name, template: result, place, uses });
+    if (isRepeated) return;
+    const unset = new Set(result === template ? [] : last?.unset);
+    const isEmpty = this.#evaluate(parts, unset);
+    this.byName.set(name, { name, template: result, place, uses, unset, isEmpty });
   }
 
   /**
-   * The lines that use a variable which a later line changes. Compose gives such a line the earlier value in its own
+   * The lines that use a variable which a later line sets or changes. Compose gives such a line the earlier value in its own
    * files and the later one in `env_file: .env`, so either choice would change somebody's value.
    */
   ambiguities(): readonly Problem[] {
-    return [...this.byName.values()].flatMap(({ name, place, uses }) => {
-      const used = uses.values().find((line) => line !== this.byName.get(line.name))?.name;
-      if (used === undefined) return [];
-      const text = `${name} uses ${used}, which a later line changes; keep only one line for ${used}`;
+    return [...this.byName.values()].flatMap(({ name, place, uses, unset }) => {
+      const changed = uses.values().find((line) => line !== this.byName.get(line.name))?.name;
+      const early = unset.values().find((use) => this.#isReplacedLater(use))?.name;
+      if (changed === undefined && early === undefined) return [];
+      const text =
+        changed === undefined
+          ? `${name} uses ${early} before the line that sets it; move that line up, or remove it`
+          : `${name} uses ${changed}, which a later line changes; keep only one line for ${changed}`;
       return { ...place, text };
     });
+  }
+
+  /** A later line that repeats the default changes nothing. */
+  #isReplacedLater({ name, sign, other }: Use): boolean {
+    const later = this.byName.get(name);
+    return later !== undefined && !(sign === '-' && deepEqual(other, parsed(later.template)));
+  }
+
+  /** Follows the branches that Compose takes after the lines so far. Returns whether the value is empty. */
+  #evaluate(parts: readonly Part[], unset: Set<Use>): boolean {
+    const isEmpty = (part: Part): boolean => {
+      if (isText(part)) return false;
+      const line = part.name === PROJECT_NAME ? { isEmpty: false } : this.byName.get(part.name);
+      if (line === undefined) unset.add(part);
+      const isThere = line !== undefined && (part.colon === '' || !line.isEmpty);
+      if (part.sign === (isThere ? '+' : '-')) return this.#evaluate(part.other, unset);
+      return part.sign === '+' || (line?.isEmpty ?? true);
+    };
+    return parts.map(isEmpty).every(Boolean);
   }
 
   #parse(template: string): readonly Part[] {

@@ -208,6 +208,25 @@ test('[ENV12] a name has one value', async (t) => {
   await assert.rejects(deploy('--env-file', derived), /cannot use stored variables/);
 });
 
+test('[ENV12] a name behind a used reference has one value too', async (t) => {
+  const { write, importText, deploy, envOf } = await open(t);
+  await importText('SECRET_1=1\nSECRET_2=a$SECRET_1\nURL=$SECRET_2\nTAG=${SECRET_3:-new}');
+  setInShell(t, 'SECRET_1', '2');
+  setInShell(t, 'SECRET_3', 'new');
+  for (const keys of ['env_file: .env', 'environment: [URL]', 'command: $URL']) {
+    await write('compose.yaml', web(keys));
+    await assert.rejects(
+      deploy(),
+      /SECRET_1 is used by the stored SECRET_2 of stack shop, and your shell/,
+    );
+  }
+  await write('compose.yaml', web('environment: [TAG]'));
+  await deploy();
+  assert.equal(envOf(), 'TAG=new');
+  setInShell(t, 'SECRET_3', 'old');
+  await assert.rejects(deploy(), /SECRET_3 is used by the stored TAG/);
+});
+
 test("[ENV12] the stack's name depends only on the shell and --env-file", async (t) => {
   const text = web('env_file: .env', 'name: ${STAGE_NAME:-shop}');
   const { write, importText, deploy, envOf } = await open(t, text);

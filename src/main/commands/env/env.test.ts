@@ -36,7 +36,7 @@ test('[ENV6] a file as people save it gives the values that Compose reads', asyn
   const { env, write, stored } = await open(t);
   const lines = [
     '\uFEFFexport A=one # comment',
-    'COMPOSE_PROFILES=dev',
+    'COMPOSE_BAKE=true',
     'B="${A}\\ttwo"',
     "C='$A #",
     "'",
@@ -46,7 +46,7 @@ test('[ENV6] a file as people save it gives the values that Compose reads', asyn
   const { stdout, stderr } = await env('import', [await write('saved.env', lines.join('\r\n'))]);
   assert.deepEqual(stored(), { A: 'one', B: 'one\ttwo', C: '$A #\n', D: 'cut', EMPTY: '' });
   assert.equal(stdout, 'Stored 5 variables for stack shop: A, B, C, D, EMPTY\n');
-  assert.match(stderr, /not stored, .*env_file.*: COMPOSE_PROFILES/);
+  assert.match(stderr, /not stored, .*env_file.*: COMPOSE_BAKE/);
   assert.equal((await env('ls', ['-q'])).stdout, 'A\nB\nC\nD\nEMPTY\n');
 });
 
@@ -62,6 +62,22 @@ test('[ENV6] a file that is broken, empty or for another stack stores nothing', 
   const { stderr } = await run('env:import', [...project, '--stack', 'staging', staging]);
   assert.match(stderr, /once the Compose file has "x-skein/);
   assert.deepEqual([stored(), stored('staging')], [{}, { A: '1' }]);
+});
+
+test('[ENV29] a file whose settings select services or Compose files stores nothing', async (t) => {
+  const { env, run, write, stored } = await open(t);
+  for (const line of [
+    'COMPOSE_PROFILES=queue',
+    'COMPOSE_PROFILES=$A',
+    'COMPOSE_FILE=a.yaml:b.yaml',
+  ])
+    await assert.rejects(env('import', ['-'], `A=1\n${line}`), /its COMPOSE_\w+ cannot be stored/);
+  await assert.rejects(env('set', ['COMPOSE_PROFILES'], 'queue'), /cannot be stored/);
+  assert.deepEqual(stored(), {});
+  const list = await write('compose.yaml', 'x-skein: { stacks: { shop: {} } }\nservices: {}');
+  const input = 'A=1\nCOMPOSE_PROFILES=\nCOMPOSE_FILE=dev.yaml';
+  await run('env:import', ['-c', list, '-'], new FakeTerminal({ input }));
+  assert.deepEqual(stored(), { A: '1' });
 });
 
 test('[ENV7] set takes the value from standard input, as it is', async (t) => {
@@ -113,7 +129,7 @@ const YES = ['--yes', '-'];
 
 test('[ENV21] a variable follows the variables that it refers to, and commands name the values that a change affects', async (t) => {
   const { env, stored } = await open(t);
-  await env('import', YES, 'URL=${HOST}:${PORT:-80}/${COMPOSE_PROJECT_NAME}\nHOST=a\nPORT=1');
+  await env('import', YES, 'HOST=a\nPORT=1\nURL=${HOST}:${PORT:-80}/${COMPOSE_PROJECT_NAME}');
   await assert.rejects(env('set', ['HOST'], 'b'), /replaces HOST .* this also changes URL\./);
   await env('set', ['--yes', 'HOST'], '$PORT');
   assert.match((await env('rm', ['--yes', 'PORT'])).stderr, /this also changes URL\./);
@@ -128,7 +144,7 @@ test('[ENV21] a variable follows the variables that it refers to, and commands n
 
 test('[ENV6] a name that is not stored is taken from earlier lines', async (t) => {
   const { env } = await open(t);
-  const lines = 'COMPOSE_PROFILES=dev\nB=b\nA=$B\nA=${A}/$$/${COMPOSE_PROFILES}\nC=${C:-c}';
+  const lines = 'COMPOSE_OTHER=dev\nB=b\nA=$B\nA=${A}/$$/${COMPOSE_OTHER}\nC=${C:-c}';
   await env('import', YES, lines);
   assert.equal((await env('export', [])).stdout, 'B=b\nA=${B}/$$/dev\nC=c\n');
   for (const text of ['A=$B\nA=${A:-x}', 'A=}\nA=${D:-$A}', 'A="\\n"\nA=${D:-$A}'])
@@ -142,6 +158,19 @@ test('[ENV28] an import is refused if a line uses a variable that a later line c
   await assert.rejects(env('import', YES, 'A=1\nB=$A\nC=$B\nA=2\nB=$A'), /:3:1: C uses B/);
   await env('import', YES, 'A=1\nB=$A\nA=2\nB=$A\nC=$B\nA=2\nB=$A');
   assert.deepEqual(stored(), { A: '2', B: '2', C: '2' });
+});
+
+test('[ENV28] an import is refused if a line uses a variable that only a later line sets', async (t) => {
+  const { env, stored } = await open(t);
+  for (const text of [
+    'B=${A:-1}\nA=2',
+    'B=$A\nA=2',
+    'C=\nB=${C:-${A+1}}\nA=',
+    'B=$A\nA=2\nB=${B}x',
+  ])
+    await assert.rejects(env('import', YES, text), /B uses A before the line that sets it/);
+  await env('import', YES, 'B=${A:-1}\nC=${B:-$A}\nA=1');
+  assert.deepEqual(stored(), { A: '1', B: '1', C: '1' });
 });
 
 const refuses = (change: Promise<unknown>, message: RegExp) =>
@@ -190,9 +219,16 @@ test('[ENV5] references that expand too far are refused', async (t) => {
     `A=${'x'.repeat(100_000)}\nB=${'$A'.repeat(50_000)}`,
   ])
     await assert.rejects(env('import', YES, text), /the limit of 256KiB/);
-  const chain = `${repeated(5000, (at) => `V${at}=$V${at + 1}`)}V5000=x`;
-  await assert.rejects(env('import', YES, chain), /a chain of more than 30 references/);
   assert.deepEqual(stored(), {});
+  // The manager expands the variables in the order in which they were first stored.
+  await env(
+    'import',
+    YES,
+    repeated(101, (at) => `V${100 - at}=`),
+  );
+  const chain = `V0=x\n${repeated(100, (at) => `V${at + 1}=$V${at}`)}`;
+  await assert.rejects(env('import', YES, chain), /a chain of more than 30 references/);
+  assert.equal(stored()['V0'], '');
 });
 
 test('[ENV24] the formats raw and json keep every character', async (t) => {

@@ -1,4 +1,5 @@
 /** `skein env import`. */
+import { delimiter, resolve } from 'node:path';
 import { Flags } from '@oclif/core';
 import { type Definition, isComposeSetting } from '../../../shared/model/variables.ts';
 import { PROJECT_NAME } from '../../../shared/stack/compose/project/project-name.ts';
@@ -12,6 +13,7 @@ import { yesFlag } from '../../cli/confirm.ts';
 import { argument } from '../../cli/flags/arguments.ts';
 import { withFileOwners } from '../../cli/key-files/file-owners.ts';
 import { machine } from '../../cli/machine.ts';
+import { findComposeFiles } from '../../cli/project.ts';
 import { stackSources, whole } from '../../cli/project-sources.ts';
 import { Summaries } from '../../cli/project-summaries.ts';
 
@@ -21,6 +23,37 @@ function projectNameIn(all: ReadonlyMap<string, Definition>): string | undefined
   if (!template) return value;
   const valueOf = (name: string): string | undefined => all.get(name)?.value;
   return interpolated(template, { valueOf, missing: () => '', hasShortForm: true });
+}
+
+/**
+ * The cluster stores no setting of Compose, so a checkout without the file would deploy less than Compose does with it.
+ *
+ * @param isListed whether `x-skein.stacks` chooses the Compose files
+ * @throws CommandError
+ */
+function refuseSelection(
+  path: string,
+  all: ReadonlyMap<string, Definition>,
+  isListed: boolean,
+): void {
+  const textOf = (name: string): string => all.get(name)?.template ?? all.get(name)?.value ?? '';
+  const refuse = (name: string, what: string, fix: string): never => {
+    throw new CommandError(
+      `cannot import ${path}: its ${name} cannot be stored, so other checkouts would deploy without those ${what}. Remove that line, and ${fix}`,
+    );
+  };
+  if (textOf('COMPOSE_PROFILES') !== '')
+    refuse(
+      'COMPOSE_PROFILES',
+      'profiles',
+      'delete "profiles" from the services that this stack runs, or give every deploy --profile',
+    );
+  const named = textOf('COMPOSE_FILE')
+    .split(textOf('COMPOSE_PATH_SEPARATOR') || delimiter)
+    .filter(Boolean);
+  const found = new Set(findComposeFiles({})?.map((file) => resolve(file)));
+  if (!isListed && named.some((file) => !found.has(resolve(file))))
+    refuse('COMPOSE_FILE', 'files', 'list the files in x-skein.stacks, or give every deploy -c');
 }
 
 export class EnvImportCommand extends VariablesCommand {
@@ -54,8 +87,9 @@ export class EnvImportCommand extends VariablesCommand {
     if (definitions.length === 0)
       throw new CommandError(`cannot import ${source.path}: it has no variables to store`);
     const selection = await this.selectVariables(flags);
+    const { list } = await Summaries.open(this.withChoice(flags), this.terminal);
+    refuseSelection(source.path, all, list !== undefined);
     if (args.file !== '-') {
-      const { list } = await Summaries.open(this.withChoice(flags), this.terminal);
       const files = list?.filesWithEnvFile(selection.stack, args.file);
       if (files !== undefined)
         await withFileOwners(files, await stackSources(files.paths, this.terminal));
