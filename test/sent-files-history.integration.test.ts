@@ -47,6 +47,8 @@ async function live(t: TestContext, steps: readonly (readonly [string, string])[
   const written = new Map<string, Set<string | undefined>>();
   /** What a release has sent to each path. It may be a download of what a container had written. */
   const sent = new Map<string, string | undefined>();
+  /** The version of each ignored file that the volume had before it became production's. */
+  const sentLast = new Map<string, string>();
   const productions = new Set<string>();
 
   async function release(source: Files, run: Checkout['deploy'], isDeploy: boolean) {
@@ -69,8 +71,16 @@ async function live(t: TestContext, steps: readonly (readonly [string, string])[
         const isUndone = !isDeploy && !(path in results.at(-2)!) && !productions.has(topOf(path));
         if (old !== undefined) assert.equal(now === undefined, isUndone, `deletion: ${why}`);
         const isHeldBack = dangers.some((each) => /do not get/.test(each) && each.includes(path));
-        if (isDeploy && path in source && !productions.has(topOf(path)) && !isHeldBack)
-          assert.equal(now, source[path], why);
+        const hasChanged = sentLast.has(path) && sentLast.get(path) !== source[path];
+        if (
+          isDeploy &&
+          path in source &&
+          !isHeldBack &&
+          (hasChanged || !productions.has(topOf(path)))
+        )
+          assert.equal(now, source[path], `neither sent nor dangerous: ${why}`);
+        if (now === undefined) sentLast.delete(path);
+        else if (!productions.has(topOf(path))) sentLast.set(path, now);
       } else if (now !== source[path]) {
         const stays =
           source[path] === undefined ? written.has(now!) : written.get(now!)?.has(source[path]);

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import * as fs from 'node:fs';
 import { test } from 'node:test';
-import { openSentLab } from './support/sent-lab.ts';
+import { type Files, openSentLab } from './support/sent-lab.ts';
 import { longTest, RUNS_LONG } from './support/long.ts';
 
 const AS_ROOT = { skip: process.getuid?.() !== 0 && 'only root can change owners' };
@@ -85,26 +85,55 @@ longTest(
   },
 );
 
-test('[REM26] a changed build that a cache holds back is dangerous, and changed data is not', async (t) => {
-  const { laptop, volume } = await openSentLab(t);
-  laptop.write({ '../.gitignore': 'data\nbuild\n', 'data/orders': '1', 'build/page': '1' });
-  laptop.commit();
-  await laptop.deploy();
-  volume.write({ 'data/orders': 'real', 'build/cache/a': '1' });
-  laptop.write({ 'data/orders': 'test', source: '1' });
-  const harmless = await laptop.deploy();
-  assert.doesNotMatch(harmless.text, /Warning/);
-  assert.deepEqual(harmless.dangers, []);
-  laptop.write({ 'build/page': '2' });
-  assert.match(
-    (await laptop.deploy()).dangers.join(),
-    /your changes to \.\/app\/build\/page, because/,
-  );
-  assert.equal(volume.files()['build/page'], '1');
-  const volumes = '["./app:/app", "./app/build:/app/build:ro"]';
-  laptop.write({ '../compose.yaml': `services: { web: { image: a, volumes: ${volumes} } }` });
-  assert.doesNotMatch((await laptop.deploy()).dangers.join(), /your changes/);
+const composeWith = (mounts: string): Files => ({
+  '../compose.yaml': `services: { web: { image: a, volumes: [${mounts}] } }\nvolumes: { dir-app: }`,
 });
+
+for (const written of RUNS_LONG ? ['build/page', 'build/cache/a'] : ['build/page']) {
+  test(`[REM26] a changed build is dangerous after a write to ${written}, until it is mounted read-only`, async (t) => {
+    const { laptop, volume } = await openSentLab(t);
+    laptop.write({ '../.gitignore': 'build\n', 'build/page': '1' });
+    laptop.commit();
+    await laptop.deploy();
+    volume.write({ [written]: 'real' });
+    laptop.write({ source: '1' });
+    const harmless = await laptop.deploy();
+    assert.doesNotMatch(harmless.text, /Warning/);
+    assert.deepEqual(harmless.dangers, []);
+    const before = volume.files();
+    laptop.write({ 'build/page': '2' });
+    assert.match(
+      (await laptop.deploy()).dangers.join(),
+      /your changes to \.\/app\/build\/page, .*":ro"/,
+    );
+    assert.deepEqual(volume.files(), before);
+    laptop.write(composeWith('"./app:/app", "./app/build:/app/build:ro"'));
+    assert.deepEqual((await laptop.deploy()).dangers, []);
+    laptop.write({ 'build/page': '3' });
+    const { isChanged, dangers } = await laptop.deploy();
+    assert.deepEqual({ isChanged, dangers }, { isChanged: true, dangers: [] });
+  });
+}
+
+for (const pattern of RUNS_LONG ? ['*.log', 'logs', 'app'] : ['*.log']) {
+  test(`[REM26] a changed log under the pattern ${pattern} is dangerous, until it has the mount that the danger names`, async (t) => {
+    const { laptop, volume } = await openSentLab(t);
+    laptop.write({ '../.gitignore': pattern, 'logs/a.log': '1' });
+    laptop.commit();
+    await laptop.deploy();
+    volume.write({ 'logs/a.log': 'real' });
+    laptop.write({ 'logs/a.log': '2' });
+    const text = (await laptop.deploy()).dangers.join();
+    const [, added, replacing] =
+      /add the mount (\{.*\})|replace the mount by (".*?")/.exec(text) ?? assert.fail(text);
+    laptop.write(composeWith(replacing ?? `"./app:/app", ${added}`));
+    for (const content of ['3', '4']) {
+      laptop.write({ 'logs/a.log': content, source: content });
+      assert.deepEqual((await laptop.deploy()).dangers, []);
+      assert.equal(volume.files()['logs/a.log'], 'real');
+    }
+  });
+}
 
 longTest(
   "[REM20] a rollback to a clone's release restores the ignored files that ran with it",
@@ -191,37 +220,33 @@ test("[REM27] a new ignored file is held back beside a container's ignored file"
 });
 
 longTest(
-  '[REM26] [REM27] a file that both sides have written is data, unless Git ignores it by its name',
+  "[REM26] [REM27] a file that both sides have written is dangerous, unless it is a database, a state file or Python's cache",
   async (t) => {
     const { laptop, volume } = await openSentLab(t);
-    const ignores = '*.log\n*.sqlite3\nsettings.yml\nstate.json\nlocal.db\ngenerated.yml\n';
-    const database = 'SQLite format 3\0';
-    laptop.write({
-      '../.gitignore': ignores,
-      a: '1',
-      'db.sqlite3': database,
-      'local.db': database,
-    });
-    laptop.write({ 'app.log': '1', 'settings.yml': '1', 'state.json': '' });
+    const exempt = {
+      'db.sqlite3': SQLITE,
+      'state.json': '',
+      'data/users.json': '{}\n',
+      'data/acme.json': '{"a":1}',
+      '__pycache__/a.pyc': '1',
+    };
+    const others = { 'app.log': '1', 'data/orders': '1', 'settings.yml': '1' };
+    const ignores = '*.log\n*.sqlite3\nsettings.yml\nstate.json\ndata\n__pycache__\n';
+    laptop.write({ '../.gitignore': ignores, a: '1', ...exempt, ...others });
     laptop.commit();
     await laptop.deploy();
-    const written = [
-      'app.log',
-      'new.log',
-      'db.sqlite3',
-      'settings.yml',
-      'state.json',
-      'generated.yml',
-    ];
-    volume.write(Object.fromEntries(written.map((path) => [path, 'real'])));
-    laptop.write({ a: '2', 'app.log': 'test', 'new.log': 'test', 'state.json': '[1]' });
+    const filled = (files: Files, end: string): Files =>
+      Object.fromEntries(Object.entries(files).map(([path, text]) => [path, text + end]));
+    const written = filled({ ...exempt, ...others, 'new.log': '' }, 'real');
+    volume.write(written);
+    laptop.write({ a: '2', ...filled(exempt, 'test') });
     assert.deepEqual((await laptop.deploy()).dangers, []);
-    laptop.write({ 'settings.yml': '2', 'generated.yml': '2' });
-    assert.match(
-      (await laptop.deploy()).dangers.join(),
-      /do not get \.\/app\/generated\.yml, .*your changes to \.\/app\/settings\.yml, /,
+    laptop.write(filled({ ...others, 'new.log': '' }, 'test'));
+    const named = (await laptop.deploy()).dangers.map(
+      (text) => /changes to \.\/app\/(\S+),/.exec(text)?.[1] ?? text,
     );
-    assert.ok(written.every((path) => volume.files()[path] === 'real'));
+    assert.deepEqual(named.toSorted(), ['app.log', 'data/orders', 'new.log', 'settings.yml']);
+    assert.deepEqual(volume.files(), { ...written, a: '2' });
   },
 );
 
@@ -260,6 +285,21 @@ test('[CHG16] a clone without its submodule is dangerous', async (t) => {
   laptop.commit();
   await laptop.deploy();
   assert.match((await clone().deploy()).dangers.join(), /checkout lacks: .*theme\/css\/a/);
+});
+
+test('[CHG31] an initialized submodule that is empty is dangerous', async (t) => {
+  const { laptop } = await openSentLab(t);
+  laptop.write({ page: '1', 'theme/css/a': '1' });
+  for (const words of ['init', 'add .', 'commit --no-gpg-sign -m theme'])
+    laptop.git('-C', 'app/theme', ...words.split(' '));
+  laptop.commit();
+  laptop.write({ '../.gitmodules': '[submodule "theme"]\npath = app/theme\nurl = ../theme\n' });
+  laptop.git('submodule', 'init');
+  assert.deepEqual((await laptop.deploy()).dangers, []);
+  // This is what "git worktree add" leaves.
+  laptop.remove('theme');
+  fs.mkdirSync(laptop.at('theme'));
+  assert.match((await laptop.deploy()).dangers.join(), /\.\/app has empty submodules: theme\. /);
 });
 
 longTest("[SENT8] a rollback to a release of version 0.3 leaves production's data", async (t) => {

@@ -169,7 +169,7 @@ async function planContent(
   const heldNew = await heldNewFiles(tree, git, deployed, onNodes);
   const held = new Set([...pathsIn(onNodes, 'heldBack'), ...heldNew]);
   const unsent = addIgnored(tree, held, found?.failures[0], mayWait);
-  unsent.push(...(git ? await unsentFileDangers(tree, git, onNodes, heldNew) : []));
+  unsent.push(...unsentFileDangers(tree, onNodes, heldNew));
   const { entries } = tree;
   const isKey = (path: string): boolean => source.withheld?.has(path) === true;
   const deletedOnNodes = pathsIn(onNodes, 'deleted');

@@ -9,9 +9,6 @@ import { reading } from './local-files.ts';
 /** A sibling that no pattern names. Git ignores it only in a directory whose new files are all ignored, as with `uploads/*`. */
 export const probeOf = (path: string): string => posix.join(parentOf(path), 'q7x0k2');
 
-/** A sibling whose name has the same ending. */
-const similarTo = (path: string): string => probeOf(path) + posix.basename(path);
-
 /** Paths are relative to the source, which is the empty path. They need not exist on this machine. */
 export class GitIgnores {
   /** Where Git runs, and the source's path below that. */
@@ -73,12 +70,6 @@ export class GitIgnores {
     const untracked = paths.filter((path) => !this.isTracked(path));
     if (this.#isMatched) return new Set(untracked);
     return new Set(await this.#matching(untracked));
-  }
-
-  /** Those of these ignored files that no pattern such as `*.log` covers. @throws Unsendable */
-  async ignoredByName(paths: readonly string[]): Promise<ReadonlySet<string>> {
-    const covered = await this.ignored(paths.map(similarTo));
-    return new Set(paths.filter((path) => !covered.has(similarTo(path))));
   }
 
   async #matching(paths: readonly string[]): Promise<readonly string[]> {

@@ -2,11 +2,13 @@
  * A deploy that leaves one of the user's files unsent is dangerous (REM26). The file may be data of a local run, which must
  * not reach production, or a part of the release, without which old code would run. Only the user knows which.
  */
+import { posix } from 'node:path';
 import { type Finding, warning } from '../../../shared/client/consequences/facts.ts';
 import { pathsIn, pathsText } from '../../../shared/client/consequences/sent-files.ts';
+import { parentOf } from '../../../shared/host/file-archive.ts';
 import type { SentChanges } from '../../../shared/wire/gen/consequences.ts';
-import type { BindSource } from './bind-sources.ts';
-import type { GitIgnores } from './git-ignores.ts';
+import { type BindSource, volumeKeyOf } from './bind-sources.ts';
+import { isStateName } from './local-data.ts';
 import type { LocalTree } from './local-tree.ts';
 
 export const MOVE_DATA = 'If it is data, move your copy out of the project';
@@ -15,50 +17,56 @@ export const MOVE_DATA = 'If it is data, move your copy out of the project';
 export const heldBackDanger = ({ uses }: BindSource, what: string): Finding =>
   warning('held-back', uses[0]?.service ?? '', '', `the services do not get ${what}`);
 
-/**
- * A file that a container has written too is usually the program's output on both sides, such as a log. One that Git
- * ignores by its own name may be a configuration that the program rewrites.
- *
- * @param newFiles those that are held back beside a written file
- */
-export async function unsentFileDangers(
+/** No release depends on these. Python compiles a cached file again if its source has changed. */
+const isExempt = (tree: LocalTree, path: string): boolean =>
+  tree.isDatabase(path) || isStateName(path) || /(?:^|\/)__pycache__\//.test(path);
+
+/** Mounts production's data at its place, by the name of its volume. A deploy sends nothing below another mount. */
+function dataMount({ name, uses }: BindSource, path: string): string {
+  const [key, target] = [volumeKeyOf(name), posix.join(uses[0]?.target ?? '', path)];
+  const change =
+    path === ''
+      ? `replace the mount by "${key}:${target}"`
+      : `add the mount { type: volume, source: ${key}, target: ${JSON.stringify(target)}, volume: { subpath: ${JSON.stringify(path)} } }`;
+  return `${change}, and declare "${key}:" under the top-level volumes`;
+}
+
+/** @param newFiles those that are held back beside a written file */
+export function unsentFileDangers(
   tree: LocalTree,
-  git: GitIgnores,
   changes: readonly SentChanges[],
   newFiles: readonly string[],
-): Promise<readonly Finding[]> {
+): readonly Finding[] {
+  const held = new Set(pathsIn(changes, 'heldBack'));
   const changed = [...new Map(changes.flatMap(({ intact }) => Object.entries(intact)))]
     .filter(([path, digest]) => tree.differsAt(path, digest))
     .map(([path]) => path);
-  const written = new Set([...pathsIn(changes, 'heldBack'), ...pathsIn(changes, 'writtenBeside')]);
-  const named = await git.ignoredByName(
-    [...changed, ...newFiles].filter((path) => written.has(path)),
+  const { written = [], added = [] } = Object.groupBy(newFiles, (path) =>
+    held.has(path) ? 'written' : 'added',
   );
-  const mayBeNeeded = (path: string): boolean =>
-    (!written.has(path) || named.has(path)) && !tree.isDatabase(path);
   const dangerOf = (paths: readonly string[], what: (list: string) => string): Finding[] => {
-    const shown = paths.filter(mayBeNeeded).map((path) => tree.shown(path));
-    if (shown.length === 0) return [];
-    return [heldBackDanger(tree.source, `${what(pathsText(shown.toSorted()))}. ${MOVE_DATA}`)];
+    const shown = paths.filter((path) => !isExempt(tree, path)).map((path) => tree.shown(path));
+    return shown.length === 0
+      ? []
+      : [heldBackDanger(tree.source, what(pathsText(shown.toSorted())))];
   };
+  const topOf = (path: string): string =>
+    path === '' || held.has(path) ? path : topOf(parentOf(path));
   return [
     ...dangerOf(
-      newFiles,
+      added,
       (list) =>
         `${list}, because containers have written ignored files in that directory. ` +
-        'If the release needs such a file, run "git add --force" on it, or build into a directory of its own',
+        `If the release needs such a file, run "git add --force" on it, or build into a directory of its own. ${MOVE_DATA}`,
     ),
-    ...dangerOf(
-      changed.filter((path) => written.has(path)),
-      (list) =>
-        `your changes to ${list}, because Git ignores it and a container has written to it. ` +
-        'To send yours, mount it by itself',
-    ),
-    ...dangerOf(
-      changed.filter((path) => !written.has(path)),
-      (list) =>
-        `your changes to ${list}, because containers have written to that ignored directory. ` +
-        'If it is a build, mount it by itself with ":ro", and a volume at the path in it that they write to',
+    ...[...Map.groupBy([...changed, ...written], topOf)].flatMap(([top, paths]) =>
+      dangerOf(
+        paths,
+        (list) =>
+          `your changes to ${list}, because Git ignores ${tree.shown(top)} and a container has written there. ` +
+          'If it is a build or a configuration, mount it by itself with ":ro", or copy it into the image if containers must change it. ' +
+          `If it is data, ${dataMount(tree.source, top)}`,
+      ),
     ),
   ];
 }

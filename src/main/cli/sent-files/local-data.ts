@@ -45,6 +45,9 @@ const HEADERS: readonly (readonly [offset: number, bytes: Buffer, program: strin
 const programByName = (names: typeof NAMES, paths: readonly string[]): string | undefined =>
   names.find(([pattern]) => paths.some((path) => pattern.test(posix.basename(path))))?.[1];
 
+/** A proxy keeps its certificates in such a file. */
+export const isStateName = (path: string): boolean => /^acme.*\.json$/.test(posix.basename(path));
+
 /** @param paths of the directory's entries */
 export const programOfDirectory = (paths: readonly string[]): string | undefined =>
   programByName(NAMES, paths);

@@ -17,6 +17,7 @@ import { type BindSource, isWriter, projectOf } from './bind-sources.ts';
 import { GitIgnores } from './git-ignores.ts';
 import { heldBackDanger, MOVE_DATA } from './held-back.ts';
 import type { SentArchive } from './local-archives.ts';
+import { isStateName } from './local-data.ts';
 import { LIMITS, type LocalEntry, reading } from './local-files.ts';
 import type { StoredBinds } from './stored-binds.ts';
 import type { StoredFile } from './stored-files.ts';
@@ -27,7 +28,7 @@ export function holdsState(name: string, data: Uint8Array): boolean {
   const isBlank =
     data.length < SQLITE.length &&
     /^\s*(?:\{\s*\}|\[\s*\])?\s*$/.test(Buffer.from(data).toString());
-  return isBlank || isSqlite(data) || /^acme.*\.json$/.test(posix.basename(name));
+  return isBlank || isSqlite(data) || isStateName(name);
 }
 
 function usesWal(path: string): boolean {

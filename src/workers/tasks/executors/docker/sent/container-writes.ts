@@ -24,9 +24,12 @@ import type { OpenDirectory } from './open-directory.ts';
 /** More empty files and directories than this are not just the mount points that the engine has created. */
 const MOUNT_POINTS_MAX = 100;
 
-const INTACT_MAX = 2000;
-
-const EMPTY_FILE = contentOf('file', dataDigestOf(new Uint8Array()));
+/** A file that is sent like this is there to be written. */
+const BLANK_FILES = new Set(
+  ['', '{}', '[]']
+    .flatMap((text) => [text, `${text}\n`])
+    .map((text) => contentOf('file', dataDigestOf(Buffer.from(text)))),
+);
 
 /** For each directory. */
 const WRITTEN_MAX = 200;
@@ -145,31 +148,18 @@ export class ContainerWrites {
       .slice(0, ARCHIVE_LIMITS.entries);
   }
 
-  /**
-   * The digests of the sent files below these paths that no container has changed. Those near the top come first.
-   * A path that is itself a file has the digest with which it was sent, unless it was empty, and so meant to be written.
-   */
-  async intactBelow(paths: ReadonlySet<string>): Promise<Record<string, string>> {
+  /** The digests with which the files at or below these paths were sent, apart from state files. Those near the top come first. */
+  async sentBelow(paths: ReadonlySet<string>): Promise<Record<string, string>> {
     const sent = [...this.#sent.keys()]
       .filter((path) => !this.#wanted.has(path) && isBelowAny(path, paths))
       .toSorted((a, b) => a.split('/').length - b.split('/').length);
-    const intact = new Map<string, string>();
-    for (const path of sent.filter((each) => paths.has(each)).slice(0, INTACT_MAX)) {
+    const digests = new Map<string, string>();
+    for (const path of sent.slice(0, ARCHIVE_LIMITS.entries)) {
       const content = contentsIn(this.#sent.get(path)).at(-1) ?? '';
-      if (content.startsWith('file-') && content !== EMPTY_FILE)
-        intact.set(path, content.slice('file-'.length));
+      const isState = BLANK_FILES.has(content) && (await this.existAt(path));
+      if (content.startsWith('file-') && !isState) digests.set(path, content.slice('file-'.length));
     }
-    const below = sent.filter((path) => !paths.has(path));
-    for (const [parent, children] of childrenOf(below.slice(0, INTACT_MAX))) {
-      await using directory = await this.#root.descend(parent);
-      for (const path of children) {
-        const data = await directory?.read(posix.basename(path), ARCHIVE_LIMITS.bytes);
-        const digest = data && dataDigestOf(data);
-        if (digest && isAsSent(this.#sent.get(path), contentOf('file', digest)))
-          intact.set(path, digest.toString('hex'));
-      }
-    }
-    return Object.fromEntries(intact);
+    return Object.fromEntries(digests);
   }
 
   /** Whether a container has created, changed or deleted anything at or below this path. */
