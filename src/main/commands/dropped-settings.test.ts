@@ -116,14 +116,16 @@ describe("a volume's settings that the files drop", () => {
     assert.deepEqual(policy(), before);
   });
 
-  test('[VAPI88] dropping per-node names the nodes with content, and is refused while several are written to', async () => {
-    const db = { ...DB, deploy: { replicas: 2 } };
-    await deploy(file({ mode: 'per-node' }, {}, db));
+  test('[VAPI88] dropping per-node names the nodes with content, and is refused for several writers', async () => {
+    await deploy(file({ mode: 'per-node' }));
     const rivals = (...nodeIds: string[]) => {
       const holders = () => nodeIds.map((nodeId) => ({ nodeId, isLocal: true }));
       return socket.store.view((view) => planDroppedMode(view, { holders }, NAME).rivalHostnames);
     };
     assert.deepEqual([rivals('node1'), rivals('node1', 'node2')], [[], ['m1', 'w1']]);
+    const db = { ...DB, deploy: { replicas: 2 } };
+    await deploy(file({ mode: 'per-node' }, {}, db));
+    await assert.rejects(deploy(file(undefined, {}, db), '--yes'), /shop_db has several replicas/);
     await startTask('shop_db', 'node1');
     await startTask('shop_db', 'node2');
     await assert.rejects(deploy(file(undefined, {}, db), '--yes'), /separate copies .* m1, w1/);

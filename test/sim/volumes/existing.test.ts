@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { silentLog } from '../../../src/main/log.ts';
 import { planRun } from '../../../src/main/orchestration/leader/runs/spec.ts';
+import { dropMode } from '../../../src/main/workloads/volumes/deployed-settings.ts';
 import { listVolumes } from '../../../src/main/workloads/volumes/listing.ts';
 import { serviceMounts } from '../../../src/main/workloads/volumes/mounts.ts';
 import { NodeVolumes } from '../../../src/main/workloads/volumes/node-volumes.ts';
@@ -321,6 +322,16 @@ test('[VOL13] a chosen mode, global mode and the constraints of a new service ke
   assert.match(lab.errorOf(), /node n2 \(excluded by the constraints\)/);
   await lab.write((tx) => void setMode(tx, 'data', VolumeMode.PER_NODE, lab.env.newId));
   assert.equal(new Set(await lab.start('db', { replicas: 3 })).size, 3);
+});
+
+test("[VOL5] [VAPI86] with Compose's defaults, a volume whose per-node is dropped follows its task", async () => {
+  const lab = await Lab.with({});
+  await lab.write((tx) => void setMode(tx, 'data', VolumeMode.PER_NODE, lab.env.newId));
+  const [nodeId] = await lab.start('db', COMPOSE);
+  await lab.write((tx) => dropMode(tx, 'data', lab.env.newId));
+  await lab.pass(10);
+  const [record] = lab.records();
+  assert.deepEqual([record?.mode, record?.home?.nodeId], [VolumeMode.FOLLOW, nodeId]);
 });
 
 test("[VOL13] the task's other volume comes to the node with options, and does not leave it", async () => {

@@ -5,6 +5,7 @@
 import { hasComposeDefaults } from '../../../shared/model/compose-defaults.ts';
 import { keepsReplicasApart } from '../../../shared/model/data/data-sharing.ts';
 import { MODE_LABEL, SETTINGS_PARTS } from '../../../shared/model/data/volumes.ts';
+import { failedPrecondition } from '../../../shared/rpc/refusals.ts';
 import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import { VolumeMode, type VolumePolicy } from '../../../shared/wire/gen/volume_records.ts';
 import type { SetVolumeModeResponse } from '../../../shared/wire/gen/volumes.ts';
@@ -81,6 +82,14 @@ export function planDroppedMode(
   const writers = previous === PER_NODE ? sharingWriters(view, name) : [];
   const services = writers.map(({ annotations }) => annotations.name);
   refuseScattered(view, services, name, FOLLOW);
+  // The leader gives no record to the volume of replicas that already run, so it would stay per-node.
+  const scaled = writers.find(
+    ({ mode }) => mode?.case === 'replicated' && mode.value.replicas > 1n,
+  );
+  if (scaled !== undefined)
+    throw failedPrecondition(
+      `cannot remove mode per-node from volume ${name}: service ${scaled.annotations.name} has several replicas. Scale it down to one first, or set "mode: follow"`,
+    );
   const nodes = [
     ...new Set(writers.flatMap((spec) => nodesWithFiles(view, inventory, spec, name))),
   ];

@@ -80,9 +80,17 @@ export function withUser(
   return { ...record, stack, receivesFiles, users: [...others, { service, slot: holder }] };
 }
 
-/** A volume that was in use before it had a record keeps its behavior unless a mode is set. */
-export const inUseOn = (node: Node, { written }: Pick<Binding, 'written'>): Location => ({
-  mode: written ?? VolumeMode.LOOSE,
+/** With Swarm's defaults, a volume that was in use before it had a record keeps its behavior unless a mode is set. */
+export const inUseOn = (
+  node: Node,
+  row: TaskRow,
+  volume: Pick<Binding, 'written' | 'mount'>,
+): Location => ({
+  mode:
+    volume.written ??
+    (hasComposeDefaults(row.shared().serviceAnnotations)
+      ? defaultModeOf(volume, node)
+      : VolumeMode.LOOSE),
   state: BOUND,
   home: placeOf(node),
 });
@@ -138,7 +146,7 @@ export class VolumeClaims {
     const onlyReads = mount.readonly && !(GROUP_LABEL in row.shared().serviceAnnotations.labels);
     if (onlyReads && hasMadeEmpty(tx, row, reported)) return false;
     const last = lastNodeOf(tx, row, name);
-    const place = last ? inUseOn(last, volume) : this.#reported(tx, row, volume, chosen);
+    const place = last ? inUseOn(last, row, volume) : this.#reported(tx, row, volume, chosen);
     if (place === undefined) return false;
     const isHere = isSameMachine(tx, place.home?.nodeId ?? '', chosen.id);
     const isOnSeveral = (place.formerHomes ?? []).length > 0 || volume.holders.length > 1;
@@ -194,7 +202,7 @@ const isStopped = ({ record }: Binding): boolean =>
   record !== undefined && (isHalted(record.value) || record.value.unconfirmed !== undefined);
 
 /** A Docker Engine does not report its volumes, and one that no stack declares may be an NFS share. */
-const defaultModeOf = ({ mount }: Binding, node: Node): VolumeMode =>
+const defaultModeOf = ({ mount }: Pick<Binding, 'mount'>, node: Node): VolumeMode =>
   isEngineNode(node) && declaringStackOf(mount) === undefined
     ? VolumeMode.LOOSE
     : VolumeMode.FOLLOW;

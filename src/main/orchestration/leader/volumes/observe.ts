@@ -103,7 +103,7 @@ function adopt(view: View, { row, node, binding, nowMs }: Observed): Edit | unde
   if (record !== undefined && isSameMachine(view, record.value.home?.nodeId ?? '', node.id)) {
     return { id: record.id, record: withUser(record.value, claimantOf(row), binding) };
   }
-  return { id: undefined, record: newRecord(row, binding, inUseOn(node, binding), nowMs) };
+  return { id: undefined, record: newRecord(row, binding, inUseOn(node, row, binding), nowMs) };
 }
 
 function follow(view: View, observed: Observed): Edit | undefined {
