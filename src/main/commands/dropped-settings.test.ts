@@ -6,8 +6,8 @@ import { VolumeMode, VolumeRecord } from '../../shared/wire/gen/volume_records.t
 import { SetVolumeSettingsRequest } from '../../shared/wire/gen/volumes.ts';
 import { withCluster } from '../cli/connection.ts';
 import { FakeTerminal } from '../cli/testing/control-socket.ts';
-import { planDroppedMode } from '../workloads/volumes/deployed-settings.ts';
-import { changesOwnBackups } from '../workloads/volumes/stack-policies.ts';
+import { planDroppedMode } from '../workloads/volumes/settings/deployed-settings.ts';
+import { changesOwnBackups } from '../workloads/volumes/settings/stack-policies.ts';
 import {
   settingsOf,
   volumeNamed,

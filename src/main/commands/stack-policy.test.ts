@@ -10,7 +10,10 @@ import {
 import { SetVolumeSettingsRequest } from '../../shared/wire/gen/volumes.ts';
 import { FakeTerminal } from '../cli/testing/control-socket.ts';
 import { protectionProblems } from '../status/problems/data/protections.ts';
-import { changesBackups, endsInheritedBackups } from '../workloads/volumes/stack-policies.ts';
+import {
+  changesBackups,
+  endsInheritedBackups,
+} from '../workloads/volumes/settings/stack-policies.ts';
 import {
   settingsOf,
   volumeNamed,

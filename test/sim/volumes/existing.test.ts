@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { silentLog } from '../../../src/main/log.ts';
 import { planRun } from '../../../src/main/orchestration/leader/runs/spec.ts';
-import { dropMode } from '../../../src/main/workloads/volumes/deployed-settings.ts';
+import { dropMode } from '../../../src/main/workloads/volumes/settings/deployed-settings.ts';
 import { listVolumes } from '../../../src/main/workloads/volumes/listing.ts';
 import { serviceMounts } from '../../../src/main/workloads/volumes/mounts.ts';
 import { NodeVolumes } from '../../../src/main/workloads/volumes/node-volumes.ts';

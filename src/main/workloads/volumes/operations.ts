@@ -45,7 +45,7 @@ import {
   volumeNamed,
 } from './stored.ts';
 import { attachAgain } from './node-data/attach.ts';
-import { dropPolicy, dropUnusedStackPolicy } from './stack-policies.ts';
+import { dropPolicy, dropUnusedStackPolicy } from './settings/stack-policies.ts';
 
 const refused = (text: string): RpcError => new RpcError(Code.FAILED_PRECONDITION, text);
 

@@ -31,7 +31,7 @@ import { forgetFormerFilesOf, formerFilesOf } from './node-data/former-files.ts'
 import { bindRecords } from './node-data/stored.ts';
 import { isBusy } from './operations.ts';
 import { volumeNamesOf } from './stack-data.ts';
-import { dropPolicy, dropUnusedStackPolicy } from './stack-policies.ts';
+import { dropPolicy, dropUnusedStackPolicy } from './settings/stack-policies.ts';
 import { obstacleTo, placesOf, planStackRemoval } from './stack-removal-plan.ts';
 import { placeOf, volumeDiscards, volumeRecords } from './stored.ts';
 

@@ -66,7 +66,7 @@ import {
   SetVolumeSettingsRequest,
 } from '../../../../shared/wire/gen/volumes.ts';
 import { formerFiles } from '../../../workloads/volumes/node-data/former-files.ts';
-import { refuseIneffective } from '../../../workloads/volumes/stack-policies.ts';
+import { refuseIneffective } from '../../../workloads/volumes/settings/stack-policies.ts';
 import { SOURCE_LABEL } from '../../../../shared/model/images/built.ts';
 import { taskPinOf } from './task-pin.ts';
 import { WaitingTasks } from './waiting-tasks.ts';

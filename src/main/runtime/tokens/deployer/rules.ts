@@ -41,7 +41,7 @@ import {
   changesBackups,
   changesOwnBackups,
   endsInheritedBackups,
-} from '../../../workloads/volumes/stack-policies.ts';
+} from '../../../workloads/volumes/settings/stack-policies.ts';
 
 /** A rule that only looks at the request. */
 const checked = <Request, Response>(

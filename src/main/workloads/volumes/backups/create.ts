@@ -22,7 +22,7 @@ import {
   type Member,
   unfinishedRestoreText,
 } from './volume-backup.ts';
-import { PREVIEWS_ARE_EXPENDABLE } from '../stack-policies.ts';
+import { PREVIEWS_ARE_EXPENDABLE } from '../settings/stack-policies.ts';
 
 function onlyTarget(view: View, volume: string): string {
   const [first, second] = allTargets(view);

@@ -2,21 +2,21 @@
  * Records which of a volume's settings a deploy has made, and removes them when the files drop them (VAPI86).
  * A release cannot say that: it has no volume settings, old ones are deleted, and it knows nothing of later commands.
  */
-import { hasComposeDefaults } from '../../../shared/model/compose-defaults.ts';
-import { keepsReplicasApart } from '../../../shared/model/data/data-sharing.ts';
-import { MODE_LABEL, SETTINGS_PARTS } from '../../../shared/model/data/volumes.ts';
-import { failedPrecondition } from '../../../shared/rpc/refusals.ts';
-import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
-import { VolumeMode, type VolumePolicy } from '../../../shared/wire/gen/volume_records.ts';
-import type { SetVolumeModeResponse } from '../../../shared/wire/gen/volumes.ts';
-import type { Transaction } from '../../cluster/store/transaction.ts';
-import type { View } from '../../cluster/store/view.ts';
-import { nodesWithFiles } from './ambiguous.ts';
-import type { VolumeInventory } from './inventory.ts';
-import { serviceMounts } from './mounts.ts';
-import { countMachines } from './node-data/find-sources.ts';
-import { planMode, refuseScattered, setMode } from './operations.ts';
-import { placeOf, volumePolicies, volumeRecords } from './stored.ts';
+import { hasComposeDefaults } from '../../../../shared/model/compose-defaults.ts';
+import { keepsReplicasApart } from '../../../../shared/model/data/data-sharing.ts';
+import { MODE_LABEL, SETTINGS_PARTS } from '../../../../shared/model/data/volumes.ts';
+import { failedPrecondition } from '../../../../shared/rpc/refusals.ts';
+import type { ServiceSpec } from '../../../../shared/wire/gen/specs.ts';
+import { VolumeMode, type VolumePolicy } from '../../../../shared/wire/gen/volume_records.ts';
+import type { SetVolumeModeResponse } from '../../../../shared/wire/gen/volumes.ts';
+import type { Transaction } from '../../../cluster/store/transaction.ts';
+import type { View } from '../../../cluster/store/view.ts';
+import { nodesWithFiles } from '../ambiguous.ts';
+import type { VolumeInventory } from '../inventory.ts';
+import { serviceMounts } from '../mounts.ts';
+import { countMachines } from '../node-data/find-sources.ts';
+import { planMode, refuseScattered, setMode } from '../operations.ts';
+import { placeOf, volumePolicies, volumeRecords } from '../stored.ts';
 
 const { UNSET, FOLLOW, LOOSE, PER_NODE } = VolumeMode;
 

@@ -1,21 +1,21 @@
 /** Changes the policies that stacks set for all their volumes (VAPI40). */
-import { deepEqual } from '../../../shared/kit/deep-equal.ts';
+import { deepEqual } from '../../../../shared/kit/deep-equal.ts';
 import {
   inherits,
   policySubject,
   stackPolicyName,
   withInherited,
-} from '../../../shared/model/data/stack-policy.ts';
-import { isFileVolume } from '../../../shared/model/data/file-volumes.ts';
-import { isSticky } from '../../../shared/model/data/volumes.ts';
-import { stackOf } from '../../../shared/stack/labels.ts';
-import { VolumeMode, VolumeSettings } from '../../../shared/wire/gen/volume_records.ts';
+} from '../../../../shared/model/data/stack-policy.ts';
+import { isFileVolume } from '../../../../shared/model/data/file-volumes.ts';
+import { isSticky } from '../../../../shared/model/data/volumes.ts';
+import { stackOf } from '../../../../shared/stack/labels.ts';
+import { VolumeMode, VolumeSettings } from '../../../../shared/wire/gen/volume_records.ts';
 import type {
   SetVolumeModeRequest,
   SetVolumeSettingsRequest,
-} from '../../../shared/wire/gen/volumes.ts';
-import type { Transaction } from '../../cluster/store/transaction.ts';
-import type { View } from '../../cluster/store/view.ts';
+} from '../../../../shared/wire/gen/volumes.ts';
+import type { Transaction } from '../../../cluster/store/transaction.ts';
+import type { View } from '../../../cluster/store/view.ts';
 import {
   isVolumeOfPreview,
   ownSettingsOf,
@@ -26,9 +26,9 @@ import {
   volumeNamed,
   volumePolicies,
   volumeRecords,
-} from './stored.ts';
-import { PREVIEWS } from '../previews/stored.ts';
-import { failedPrecondition } from '../../../shared/rpc/refusals.ts';
+} from '../stored.ts';
+import { PREVIEWS } from '../../previews/stored.ts';
+import { failedPrecondition } from '../../../../shared/rpc/refusals.ts';
 
 export function planStackPolicy(
   view: View,
