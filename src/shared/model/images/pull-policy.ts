@@ -1,4 +1,5 @@
 /** When a tag is looked up in its registry (docs/deploy/images.md). */
+import type { ServiceSpec } from '../../wire/gen/specs.ts';
 import type { Annotations } from '../../wire/gen/types.ts';
 import { LABELS } from '../labels/table.ts';
 
@@ -13,6 +14,9 @@ export function pullPolicyOf(labels: Readonly<Record<string, string>>): PullPoli
   const value = labels[PULL_LABEL];
   return value === 'always' || value === 'missing' || value === 'never' ? value : undefined;
 }
+
+export const neverPulls = ({ annotations }: ServiceSpec): boolean =>
+  pullPolicyOf(annotations.labels) === 'never';
 
 export const withPullPolicy = (annotations: Annotations, policy: PullPolicy): Annotations => ({
   ...annotations,

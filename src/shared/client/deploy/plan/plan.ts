@@ -31,7 +31,7 @@ import { startedWarning } from '../../consequences/started.ts';
 import { type Consequence, PlannedDeploy } from '../../../wire/gen/consequences.ts';
 import { SharedParts } from '../compose/shared-parts.ts';
 import { planStackPolicy, refuseOmissions } from './stack-policy.ts';
-import { neverPullWarnings, withSupportedPullPolicy } from '../compose/never-pull.ts';
+import { neverPullWarnings, withSupportedPullPolicy } from './never-pull.ts';
 import { portDangers } from '../warnings/port-dangers.ts';
 import { fieldWarnings } from '../compose/field-keys.ts';
 

@@ -1,5 +1,5 @@
 /** Where `pull_policy: never` cannot be obeyed, and how a service gets it without a restart (REG15, REG16). */
-import { pullPolicyOf, withPullPolicy } from '../../../model/images/pull-policy.ts';
+import { neverPulls, pullPolicyOf, withPullPolicy } from '../../../model/images/pull-policy.ts';
 import { LABELS } from '../../../model/labels/table.ts';
 import { isEngineNode } from '../../../model/nodes/engines.ts';
 import { factOf, FACTS } from '../../../model/nodes/facts.ts';
@@ -8,11 +8,8 @@ import type { Node, Service } from '../../../wire/gen/objects.ts';
 import type { ServiceSpec } from '../../../wire/gen/specs.ts';
 import { listText } from '../../consequences/emptied.ts';
 import type { Transition } from '../order.ts';
-import type { Jobs } from '../plan/jobs.ts';
+import type { Jobs } from './jobs.ts';
 import type { DesiredStack } from '../steps.ts';
-
-export const neverPulls = ({ annotations }: ServiceSpec): boolean =>
-  pullPolicyOf(annotations.labels) === 'never';
 
 const asMissing = (spec: ServiceSpec): ServiceSpec => ({
   ...spec,
