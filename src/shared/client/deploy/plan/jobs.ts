@@ -35,14 +35,13 @@ function inStoredMode(spec: ServiceSpec, stored: ServiceSpec | undefined): Servi
   return isAllAtOnce ? { ...spec, mode: { ...stored.mode, value: { replicas } } } : spec;
 }
 
-/** A stored job without a restart policy keeps its unlimited retries. Any other service would never complete. */
-function withOneAttempt(spec: ServiceSpec, stored: ServiceSpec | undefined): ServiceSpec {
+/** A service that is not a job, and is restarted after every exit, would never complete. */
+function withOneAttempt(spec: ServiceSpec): ServiceSpec {
   const { restart } = spec.task;
   if (restart !== undefined) {
     const repeats = !isJob(spec) && restart.condition === ANY;
     return repeats ? withTask(spec, { restart: { ...restart, condition: ON_FAILURE } }) : spec;
   }
-  if (stored !== undefined && isJob(stored) && stored.task.restart === undefined) return spec;
   return withTask(spec, { restart: RestartPolicy.create({ condition: NONE }) });
 }
 
@@ -85,9 +84,9 @@ export class Jobs {
   /** Gives the awaited and the scheduled jobs of a Compose file one attempt, unless it asks for more. */
   withDefaults(spec: ServiceSpec, stored: ServiceSpec | undefined): ServiceSpec {
     if (!this.#hasDefaults) return spec;
-    if (scheduleOf(spec) !== undefined) return isJob(spec) ? withOneAttempt(spec, stored) : spec;
+    if (scheduleOf(spec) !== undefined) return isJob(spec) ? withOneAttempt(spec) : spec;
     if (!this.#awaited.has(spec.annotations.name) || isServer(spec)) return spec;
-    return withOneAttempt(withoutRollback(inStoredMode(spec, stored)), stored);
+    return withOneAttempt(withoutRollback(inStoredMode(spec, stored)));
   }
 
   isAwaited(service: Service): boolean {

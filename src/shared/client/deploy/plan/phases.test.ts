@@ -112,7 +112,7 @@ test('[RLS9] a job whose update took effect as the leader changed is not run aga
     assert.deepEqual([updates, serviceIn(store, 'web')], [1, web]);
   }));
 
-test('[RLS11] new jobs make one attempt, and stored ones stay as they are', () =>
+test('[RLS11] jobs make one attempt, also if they were stored without a restart policy', () =>
   inCluster(async (cluster, store) => {
     const desired = compose(`
   report: { image: app, x-skein: { schedule: "@daily" } }
@@ -129,10 +129,10 @@ test('[RLS11] new jobs make one attempt, and stored ones stay as they are', () =
     assert.deepEqual(policies(), [NONE, NONE, NONE]);
     assert.equal(serviceIn(store, 'patient').spec.task.restart?.maxAttempts, 3);
     assert.deepEqual((await planLive(cluster, desired)).steps, []);
-    // As an earlier version stored them. The service that is not a job could never complete.
+    // As they are stored before they get a schedule or a dependent.
     await apply(cluster, await planDeploy(cluster, desired, { isRollback: true }));
     await deployStack(cluster, desired);
-    assert.deepEqual(policies(), [undefined, NONE, undefined]);
+    assert.deepEqual(policies(), [NONE, NONE, NONE]);
   }));
 
 test('[RLS11] an awaited service may become a job and back, which changes nothing', async () => {
