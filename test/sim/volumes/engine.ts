@@ -17,6 +17,7 @@ import type { Task } from '../../../src/shared/wire/gen/objects.ts';
 import {
   type Mount,
   NodeDescription,
+  type Resources,
   TaskState,
   TaskStatus,
 } from '../../../src/shared/wire/gen/types.ts';
@@ -63,6 +64,8 @@ export class SimulatedEngine {
   labels: Record<string, string> = {};
   /** What it offers for reservations, if anything. */
   memoryBytes: number | undefined;
+  /** The same with more than memory. */
+  resources: Resources | undefined;
   /** If set, the error with which it rejects every task. */
   rejection = '';
   /** The same for one task. */
@@ -168,7 +171,8 @@ export class SimulatedEngine {
     const plugins = this.isSkein ? [{ type: FACTS.runtime, name: 'docker' }] : [];
     const sound = NodeDescription.create({
       hostname: this.id,
-      resources: this.memoryBytes === undefined ? undefined : { memoryBytes: this.memoryBytes },
+      resources:
+        this.memoryBytes === undefined ? this.resources : { memoryBytes: this.memoryBytes },
       engine: {
         engineVersion: '28',
         labels: { [RUN_LABEL]: 'true', ...this.labels },
