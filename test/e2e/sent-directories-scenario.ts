@@ -97,4 +97,32 @@ export async function sendDirectories(
     await skein('run', '--write-volumes', '--entrypoint', 'rm', 'web', '--', '-r', kept);
     await assert.rejects(skein('cp', `web:${kept}`, 'gone'), /no such file/);
   });
+
+  await t.test(
+    "[REM26] with the mounts that the danger names, a build follows and the data stays production's",
+    async () => {
+      const mount = (...mounts: readonly string[]) =>
+        laptop.write(
+          'compose.yaml',
+          `${FILE}  shop: { <<: *idle, volumes: ["./shop:/shop", ${mounts.join()}] }\nvolumes: { dir-shop: , dir-logs: }`,
+        );
+      const files = 'shop/a.log shop/data/a logs/a dist/a';
+      await laptop.sh(
+        `git init -q; printf '%s\\n' '*.log' data logs dist >.gitignore; mkdir -p shop/data logs dist; echo 1 | tee ${files}`,
+      );
+      await mount('"./logs:/logs"', '"./dist:/dist"');
+      await deploy();
+      await inside('shop', `cd /; echo real | tee ${files}`);
+      await laptop.sh(`echo 2 | tee ${files}`);
+      const refusal = await deploy().then(() => assert.fail(), String);
+      const added = new Set(refusal.match(/\{ type: volume.*?\} \}|"dir-logs:\/logs"/g));
+      assert.equal(added.size, 3, refusal);
+      await mount(...added, '"./dist:/dist:ro"');
+      await assert.rejects(deploy(), /\.\/dist replaces files that a container has written: a\./);
+      await deploy('--yes');
+      await laptop.sh(`echo 3 | tee ${files}`);
+      await deploy();
+      assert.equal(await inside('shop', `cd /; cat ${files}`), 'real real real 3');
+    },
+  );
 }

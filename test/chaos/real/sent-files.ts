@@ -17,12 +17,21 @@ export const DEPLOY_FILES: Operation = {
     const { web } = parse(readFileSync(join(project, '../files.yaml'), 'utf8'), {
       merge: true,
     }).services;
-    async function deploy(source: string, text: string): Promise<void> {
+    async function deploy(source: string, text: string, ...flags: string[]): Promise<void> {
       const file = join(project, 'compose.yaml');
       const services = { web: { ...web, volumes: [web.volumes[0], `${source}:/data`] } };
       writeFileSync(file, JSON.stringify({ services, volumes: VOLUMES }));
       for (const path of ['page', 'data/orders']) writeFileSync(join(project, 'site', path), text);
-      await step.command(host, 'stack', 'deploy', '--resolve-image=never', '-c', file, stack);
+      await step.command(
+        host,
+        'stack',
+        'deploy',
+        '--resolve-image=never',
+        '-c',
+        file,
+        ...flags,
+        stack,
+      );
     }
     async function inside(script: string): Promise<string> {
       const [container = assert.fail(`${stack}_web does not run`)] = await cluster.containers(
@@ -48,7 +57,8 @@ export const DEPLOY_FILES: Operation = {
         await step.command(host, 'volume', 'rm', '--yes', `${stack}_dir-site`);
     });
     step.beginFault();
-    await deploy('./site', 'second');
+    // The changed orders of this machine are held back, which needs consent.
+    await deploy('./site', 'second', '--yes');
     await step.claim('the source has arrived', async () =>
       assert.equal(await inside('cat /data/page'), 'second'),
     );

@@ -334,7 +334,7 @@ test('[CHG31] [CHG43] [REM33] a build needs the files of its context, and a repo
   await project.write('.gitmodules', '[submodule "theme"]\npath = theme\nurl = ../theme\n');
   git('update-index', '--add', '--cacheinfo', `160000,${'1'.repeat(40)},theme`);
   await deploy('--refuse-dangerous');
-  git('submodule', '--quiet', 'init');
+  git('config', 'submodule.theme.active', 'true');
   assert.match((await deploy()).stderr, /context of \S+ has empty submodules: theme\./);
   await project.write('.git/config', '[');
   await assert.rejects(deploy(), /cannot read the Git repository/);
