@@ -9,7 +9,7 @@ import { isMapping } from './keys.ts';
 import type { Site } from './site.ts';
 
 /** Values by path, such as `service shop_web.task.restart.condition`. */
-export type Outcome = ReadonlyMap<string, string>;
+type Outcome = ReadonlyMap<string, string>;
 
 const UNORDERED = /\.(?:capabilityAdd|capabilityDrop|aliases|mounts|ports)$/;
 
