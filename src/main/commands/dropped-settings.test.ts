@@ -116,12 +116,13 @@ describe("a volume's settings that the files drop", () => {
     assert.deepEqual(policy(), before);
   });
 
+  const rivals = (...nodeIds: string[]) => {
+    const holders = () => nodeIds.map((nodeId) => ({ nodeId, isLocal: true }));
+    return socket.store.view((view) => planDroppedMode(view, { holders }, NAME).rivalHostnames);
+  };
+
   test('[VAPI88] dropping per-node names the nodes with content, and is refused for several writers', async () => {
     await deploy(file({ mode: 'per-node' }));
-    const rivals = (...nodeIds: string[]) => {
-      const holders = () => nodeIds.map((nodeId) => ({ nodeId, isLocal: true }));
-      return socket.store.view((view) => planDroppedMode(view, { holders }, NAME).rivalHostnames);
-    };
     assert.deepEqual([rivals('node1'), rivals('node1', 'node2')], [[], ['m1', 'w1']]);
     const db = { ...DB, deploy: { replicas: 2 } };
     await deploy(file({ mode: 'per-node' }, {}, db));

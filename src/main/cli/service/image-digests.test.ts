@@ -202,9 +202,10 @@ describe('image digests', () => {
     }
   });
 
+  const diff = async (stack: string, ...flags: string[]) =>
+    (await run('stack:diff', ['-c', fileOf('image: nginx'), ...flags, stack])).stdout;
+
   test('[IMG49] a diff names the tags that it has not compared', async () => {
-    const diff = async (stack: string, ...flags: string[]) =>
-      (await run('stack:diff', ['-c', fileOf('image: nginx'), ...flags, stack])).stdout;
     const uncompared = 'no changes found; not compared: the image of tag nginx:latest\n';
     await deploy('seen', 'image: nginx');
     await deploy('unseen', 'image: nginx', '--resolve-image=never');
@@ -287,15 +288,16 @@ describe('image digests', () => {
     ]);
   });
 
+  const planOf = (stack: string, service: string) => {
+    const files = [{ name: 'compose.yaml', text: `services: { web: { ${service} } }` }];
+    const input = { stack, files, compose: ['compose.yaml'], variables: {}, prune: false };
+    const desired = readUpload(input).desired ?? assert.fail();
+    return withCluster(socket.path, (cluster) =>
+      planPinned(withLeadersRegistry(cluster), desired, false),
+    );
+  };
+
   test('[CNS10] the console pins tags through the leader, and keeps the image of a database', async () => {
-    const planOf = (stack: string, service: string) => {
-      const files = [{ name: 'compose.yaml', text: `services: { web: { ${service} } }` }];
-      const input = { stack, files, compose: ['compose.yaml'], variables: {}, prune: false };
-      const desired = readUpload(input).desired ?? assert.fail();
-      return withCluster(socket.path, (cluster) =>
-        planPinned(withLeadersRegistry(cluster), desired, false),
-      );
-    };
     const plannedImage = async (stack: string, service: string) =>
       containerOf((await planOf(stack, service)).desired.services[0] ?? assert.fail()).image;
     const database = 'image: postgres, volumes: ["/srv/db:/data"]';

@@ -44,7 +44,7 @@ for (const isStored of RUNS_LONG ? [true, false] : [true]) {
       for (const version of [1, 2]) await project.deploy(file(version), '--detach', 'shop');
       assert.match(
         (await project.deploy(file(2), '--dry-run', 'shop')).stdout,
-        /^no changes found; not compared/,
+        /^nothing to change/,
       );
       assert.deepEqual(counts(), [2, 2, 2]);
       const job = store.view((view) => view.services.byName('shop_migrate'));

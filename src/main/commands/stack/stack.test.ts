@@ -67,7 +67,7 @@ describe('stack commands', () => {
     assert.match(note, /^Note: unlike Compose: /);
     assert.match(replicas, /^Note: unlike Compose \(shop_web\): replicas share one address/);
     assert.deepEqual([stdout, rest.join('\n').startsWith(plan)], ['', true]);
-    assert.match((await run('diff', FILE)).stdout, /^no changes found; not compared/);
+    assert.match((await run('diff', FILE)).stdout, /^nothing to change/);
     assert.match(
       (await run('diff', FILE, '--profile', 'debug')).stdout,
       /create service shop_extra/,
@@ -101,7 +101,7 @@ describe('stack commands', () => {
       details: update.slice(1).map((line) => line.trim()),
     });
     await run('deploy', NEXT, '--detach', '--prune');
-    assert.match((await run('diff', NEXT, '--prune')).stdout, /^no changes found; not compared/);
+    assert.match((await run('diff', NEXT, '--prune')).stdout, /^nothing to change/);
     const none = 'services: {}';
     const last = 'remove service shop_web\nremove network shop_default\n';
     assert.equal((await run('diff', none, '--prune')).stdout, last);

@@ -271,7 +271,7 @@ networks: { back: }`;
   ]).notes;
   assert.match(
     problemLines(reported).join('\n'),
-    /use always or missing[^]*"nobody" is not defined/,
+    /use always, missing or never[^]*"nobody" is not defined/,
   );
 });
 

@@ -1,4 +1,5 @@
 /** What a cluster has after a deploy, without IDs and times, and the ways in which that may depend on its history. */
+import { inspect } from 'node:util';
 import assert from 'node:assert/strict';
 import { listVolumes } from '../../../../src/main/workloads/volumes/listing.ts';
 import { volumePolicies } from '../../../../src/main/workloads/volumes/stored.ts';
@@ -21,7 +22,7 @@ function* leaves(path: string, value: unknown): Iterable<readonly [string, strin
   else if (isMapping(value)) {
     const ordered = Array.isArray(value) && UNORDERED.test(path) ? sorted(value) : value;
     for (const [key, inner] of Object.entries(ordered)) yield* leaves(`${path}.${key}`, inner);
-  } else if (value !== undefined) yield [path, String(value)];
+  } else if (value !== undefined) yield [path, typeof value === 'string' ? value : inspect(value)];
 }
 
 export function outcomeOf({ cluster, digests }: Site): Outcome {
@@ -57,7 +58,7 @@ export function outcomeOf({ cluster, digests }: Site): Outcome {
       ...payloads.flatMap((each) => {
         const { name, labels } = each.spec.annotations;
         const own = Object.entries(labels).filter(([key]) => !key.startsWith('com.skein.'));
-        const content = `${Buffer.from(each.spec.data).toString()} ${own.toSorted().join(' ')}`;
+        const content = `${Buffer.from(each.spec.data).toString()} ${sorted(own).join(' ')}`;
         return [[each.id, content] as const, [name, fileName(each)] as const];
       }),
     ]);
