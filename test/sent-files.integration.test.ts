@@ -200,6 +200,9 @@ test('[SENT14] a written file outlasts its deletion from the project, and the ro
   assert.deepEqual([(await rollback()).dangers, volume.files()], [[], { a: 'real' }]);
 });
 
+const filled = (files: Files, end: string): Files =>
+  Object.fromEntries(Object.entries(files).map(([path, text]) => [path, text + end]));
+
 test("[REM27] a new ignored file is held back beside a container's ignored file", async (t) => {
   const { laptop, clone, volume } = await openSentLab(t);
   laptop.write({ '../.gitignore': '*.yaml\ndist\n', 'sent.yaml': '1', 'lib/a': '1' });
@@ -235,8 +238,6 @@ longTest(
     laptop.write({ '../.gitignore': ignores, a: '1', ...exempt, ...others });
     laptop.commit();
     await laptop.deploy();
-    const filled = (files: Files, end: string): Files =>
-      Object.fromEntries(Object.entries(files).map(([path, text]) => [path, text + end]));
     const written = filled({ ...exempt, ...others, 'new.log': '' }, 'real');
     volume.write(written);
     laptop.write({ a: '2', ...filled(exempt, 'test') });

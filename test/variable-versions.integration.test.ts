@@ -95,7 +95,7 @@ test('[ENV25] programs of 0.7 never deploy or serve an unexpanded reference', as
 
   await manager.stop();
   manager = await start('new', 'a');
-  assert.match(await skein('new', 'stack diff --resolve-image=never'), /no changes found/);
+  assert.match(await skein('new', 'stack diff --resolve-image=never'), /nothing to change/);
   assert.deepEqual(await deployed(), ['HOST=one', `PASSWORD=${PASSWORD}`]);
   await skein('new', 'env import url.env');
   await skein('old', DEPLOY);
