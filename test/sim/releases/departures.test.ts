@@ -10,12 +10,7 @@ const CASES = [
   { tag: '2', atomic: false, running: ['api:2', 'web:2'], history: ['succeeded', 'succeeded'] },
   { tag: 'crash', atomic: false, ...UNDONE },
   { tag: '500', atomic: false, ...UNDONE },
-  {
-    tag: '500',
-    atomic: true,
-    ...UNDONE,
-    history: [...UNDONE.history, 'succeeded (rollback to 1)'],
-  },
+  { tag: '500', atomic: true, ...UNDONE },
 ];
 
 const isWrite = (method: string): boolean => !/^(Get|List)/.test(method);

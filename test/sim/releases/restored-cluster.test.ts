@@ -121,6 +121,6 @@ test('[BAK140] a rollback that the leader finishes by itself ends no hold', asyn
   assert.equal(shop.history.length, 2);
   await shop.settle();
   const held = shop.nodes.stage.store.view(heldServiceIds);
-  assert.equal(shop.history.length, 3);
+  assert.equal(shop.history[1], 'failed (rolled back)');
   assert.ok(held.includes(shop.nodes.service('shop_web')?.id ?? ''));
 });

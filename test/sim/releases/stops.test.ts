@@ -95,7 +95,7 @@ test('[RLS21] an automatic rollback leaves a stopped service stopped', async () 
   }
 });
 
-test('[RLS21] only --atomic returns a running service to 0 replicas', async () => {
+test('[RLS21] only an undo returns a running service to 0 replicas', async () => {
   const shop = await Shop.open();
   assert.equal(await shop.deploy({ api: idle('2') }), 'ok');
   assert.match(await shop.deploy({ api: api('crash') }, { atomic: true }), /^rolled-back/);

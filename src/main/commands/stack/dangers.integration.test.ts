@@ -88,7 +88,7 @@ services:
   web: { image: web, deploy: { replicas: 0 }, x-skein: { routes: ["${route}"] } }
   worker: { image: worker, labels: { ${labels} }, deploy: { update_config: { monitor: 200ms } } }`;
 
-longTest('[CHG22] the rollback of --atomic warns, and is never refused', async () => {
+longTest('[CHG22] the undo of --atomic warns, and is never refused', async () => {
   await using project = await openProject(socket);
   await project.deploy(withWorker('c.test:80,auth-forward=http://web/old', ''), 'atomic');
   const crash = 'skein.sim.run-ms: "0", skein.sim.exit-code: "1"';

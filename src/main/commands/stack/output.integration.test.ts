@@ -106,7 +106,7 @@ describe('[RLS20] the output of a deploy', { concurrency: true }, () => {
     assert.equal(failed.text.match(/non-zero exit/g)?.length, 1, failed.text);
     assert.match(
       failed.text,
-      /rolled back to release 2\n\nNow: nothing is down\nRelease 3 has failed and was undone: release 2 is live again\nNext: fix app_migrate, .*: skein service ps .*\n$/,
+      /release 3 of stack app was rolled back\n\nNow: nothing is down\nRelease 3 has failed and was undone: release 2 is live again\nNext: fix app_migrate, .*: skein service ps .*\n$/,
     );
 
     docker.write(

@@ -187,7 +187,8 @@ describe('phases', { concurrency: true }, () => {
       const words = ['-c', await project.write('compose.yaml', file), '--resolve-image=never'];
       const impatient = [...words, '--break-lock', '--timeout=200ms', '--atomic', 'hung'];
       await assert.rejects(project.run('stack:deploy', impatient, terminal), {
-        message: /the rollback to release 2 did not finish/,
+        exitCode: 3,
+        message: /nothing was undone: job hung_migrate still runs, and is left to finish/,
       });
       assert.match(terminal.stderr, /job hung_migrate is still running/);
       assert.ok(isAbandoned(await specOf('hung_migrate')));

@@ -272,23 +272,22 @@ describe('releases', { concurrency: 10 }, () => {
       new: { image: new, ${CRASH}, deploy: { restart_policy: { delay: 10ms } } }`;
       await assert.rejects(project.deploy(broken, '--atomic', 'atomic'), {
         exitCode: 1,
-        message:
-          /no successful release\n\nNow: .*\n.*no successful release to go back to\nNext: .*$/,
+        message: /\n\nNow: .*\n.*no successful release to go back to\nNext: .*$/,
       });
       await project.deploy(plain(1), '--prune', 'atomic');
       await assert.rejects(project.deploy(broken, '--atomic', 'atomic'), {
         exitCode: 5,
         message:
-          /atomic_new has failed[^]*rolled back to release 2\n\nNow: nothing is down\n.*release 2 is live again\nNext: .*$/,
+          /atomic_new has failed[^]*release 3 of stack atomic was rolled back\n\nNow: nothing is down\n.*release 2 is live again\nNext: .*$/,
       });
       assert.equal((await containerNamed('atomic_web')).image, 'web:1');
       await assert.rejects(containerNamed('atomic_new'), /not found/);
-      assert.deepEqual(await outcomes('atomic'), ['failed', 'succeeded', 'failed', 'succeeded']);
+      assert.deepEqual(await outcomes('atomic'), ['failed', 'succeeded', 'failed']);
       await project.deploy(plain(3), 'atomic');
       await assert.rejects(project.deploy(broken, '--atomic', 'atomic'), { exitCode: 5 });
       await assert.rejects(
         project.run('stack:rollback', ['atomic']),
-        /release 6 failed.*already runs/,
+        /release 5 failed.*already runs/,
       );
     },
   );

@@ -36,15 +36,26 @@ const namesOf = (jobs: readonly Job[], attempts: readonly Task[]): string[] =>
 const howToStop = (names: readonly string[]): string =>
   `to end it, run "${skeinCommand('service', 'stop', ...names)}"`;
 
+async function findJobs({ control }: Cluster, names: readonly string[]): Promise<Job[]> {
+  if (names.length === 0) return [];
+  const { services } = await control.ListServices({ filters: { names } });
+  return services.flatMap(({ id, spec }) =>
+    isStopped(spec) ? [] : { id, name: spec.annotations.name },
+  );
+}
+
+/** Those of the jobs that have a running attempt. */
+export async function runningJobs(cluster: Cluster, names: readonly string[]): Promise<string[]> {
+  const jobs = await findJobs(cluster, names);
+  return namesOf(jobs, (await liveTasksOf(cluster, jobs)).filter(isPastReady));
+}
+
 /** Warnings about those of a failed or undone release's jobs that still run, or that a Docker Engine as leader would retry. */
 export async function jobWarnings(
   cluster: Cluster,
   jobNames: readonly string[],
 ): Promise<string[]> {
-  const { services } = await cluster.control.ListServices({ filters: { names: jobNames } });
-  const jobs = services.flatMap(({ id, spec }) =>
-    isStopped(spec) ? [] : { id, name: spec.annotations.name },
-  );
+  const jobs = await findJobs(cluster, jobNames);
   const live = await liveTasksOf(cluster, jobs);
   if (live.length === 0) return [];
   const need = { feature: 'abandoned-runs', of: 'leader' } as const;
