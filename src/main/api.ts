@@ -130,6 +130,11 @@ export {
   type ProblemOptions,
   watchProblems,
 } from '../shared/client/monitoring/problems.ts';
+export {
+  changeServices,
+  type ChangeOptions,
+  type ServicesChange,
+} from '../shared/client/rollout/change.ts';
 export { type RouteBaseline, withRouteBaselines } from '../shared/client/rollout/route-baseline.ts';
 export {
   followRollout,

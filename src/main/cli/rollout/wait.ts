@@ -2,6 +2,7 @@
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import { type Failure, failuresIn, isConsequence } from '../../../shared/client/deploy/failures.ts';
 import { skeinCommand } from '../../../shared/client/diagnosis/diagnosis.ts';
+import { changeServices, type ServicesChange } from '../../../shared/client/rollout/change.ts';
 import {
   followRollout,
   type RolloutEvent,
@@ -49,8 +50,22 @@ export class NotConverged extends CommandError {
 
 const LOGS_COMMAND = skeinCommand('service', 'logs');
 
+export type ChangeWait = WaitOptions & { readonly isDetached?: boolean };
+
+/** `changeServices` for a command. With `isDetached`, it only stores the change. */
+export async function changeAndWait(
+  cluster: Cluster,
+  change: ServicesChange,
+  { isDetached = false, ...options }: ChangeWait,
+): Promise<void> {
+  if (isDetached) return void (await change.store());
+  await changeServices(cluster, change, {
+    follow: (services, rules) => waitForServices(cluster, services, { ...options, ...rules }),
+  });
+}
+
 /**
- * Waits for all of them at once. Ctrl-C ends the wait and changes nothing in the cluster.
+ * For new services and applied plans; other changes use `changeAndWait`. Waits for all of them at once. Ctrl-C ends the wait and changes nothing in the cluster.
  *
  * @throws NotConverged once all have ended; or what `followRollout` throws
  */

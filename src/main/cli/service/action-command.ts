@@ -9,7 +9,7 @@ import { ClientCommand } from '../base-commands/client-command.ts';
 import { CommandError, ExitCode } from '../command-error.ts';
 import { withCluster } from '../connection.ts';
 import { progressOn } from '../rollout/progress.ts';
-import { timeoutMsOf, waitForServices, type WaitOptions } from '../rollout/wait.ts';
+import { changeAndWait, timeoutMsOf, type ChangeWait } from '../rollout/wait.ts';
 import { waitFlags } from './flags.ts';
 import { checkChange } from '../../../shared/client/consequences/check.ts';
 import type { CheckOptions } from '../../../shared/client/service-writes.ts';
@@ -49,26 +49,24 @@ export abstract class ServiceActionCommand extends ClientCommand {
       const text = `specify at least one service, e.g. skein service ${this.verb} web`;
       throw new CommandError(text, ExitCode.USAGE);
     }
-    const totalMs = timeoutMsOf(flags.timeout);
+    const timeoutMs = timeoutMsOf(flags.timeout);
     await withCluster(flags.socket, async (cluster) => {
-      const services: Service[] = [];
-      const change = async ({ id }: Service): Promise<void> => {
+      const change = async ({ id }: Service): Promise<Service> => {
         const { service, changed } = await this.act(cluster, id, { acceptsDangers: true });
         const { name } = service.spec.annotations;
         this.print(flags.format === 'json' ? JSON.stringify({ id, name, changed }) : name);
         if (!changed) this.terminal.err(`Service ${name} ${this.unchanged}\n`);
         const note = this.noteOf?.(service);
         if (note !== undefined) this.terminal.err(`${note}\n`);
-        services.push(service);
+        return service;
       };
       const named = await this.#checked(cluster, argv.map(String), flags);
       const progress = progressOn(this.terminal, flags.quiet);
-      const timeoutMs = await this.changeAll(cluster, named, change, {
-        timeoutMs: totalMs,
+      await this.changeAll(cluster, named, change, {
+        timeoutMs,
         progress,
+        isDetached: flags.detach,
       });
-      if (flags.detach) return;
-      await this.wait(cluster, services, { timeoutMs, progress });
     });
   }
 
@@ -90,25 +88,15 @@ export abstract class ServiceActionCommand extends ClientCommand {
     return [...services.values()];
   }
 
-  /** Resolves with the timeout that is left for `wait`. */
-  protected async changeAll(
-    _cluster: Cluster,
+  protected changeAll(
+    cluster: Cluster,
     services: readonly Service[],
-    change: (service: Service) => Promise<void>,
-    { timeoutMs }: WaitOptions,
-  ): Promise<WaitOptions['timeoutMs']> {
-    for (const service of services) await change(service);
-    return timeoutMs;
-  }
-
-  protected wait(cluster: Cluster, services: readonly Service[], options: WaitOptions) {
-    const waited = services.map(({ id, spec, updateStatus }) => ({
-      id,
-      name: spec.annotations.name,
-      followsRun: true,
-      // A change clears the status, so one that is left belongs to an earlier update.
-      acceptsRollback: updateStatus !== undefined,
-    }));
-    return waitForServices(cluster, waited, options);
+    change: (service: Service) => Promise<Service>,
+    options: ChangeWait,
+  ): Promise<void> {
+    const verb = this.verb === 'restart' ? 'restart' : 'start';
+    const serviceIds = services.map(({ id }) => id);
+    const store = () => Array.fromAsync(services, change);
+    return changeAndWait(cluster, { verb, serviceIds, store }, options);
   }
 }

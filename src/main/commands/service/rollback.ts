@@ -12,7 +12,7 @@ import { warningsOf } from '../../cli/present/plan.ts';
 import { progressOn } from '../../cli/rollout/progress.ts';
 import { reviewOn } from '../../cli/service/consent.ts';
 import { waitFlags } from '../../cli/service/flags.ts';
-import { timeoutMsOf, waitForServices } from '../../cli/rollout/wait.ts';
+import { changeAndWait, timeoutMsOf } from '../../cli/rollout/wait.ts';
 import { updateService, withLatestService } from '../../../shared/client/service-writes.ts';
 
 export class ServiceRollbackCommand extends ClientCommand {
@@ -33,16 +33,18 @@ export class ServiceRollbackCommand extends ClientCommand {
       const checkProtection = await protectionCheck(cluster, [previousSpec ?? spec]);
       const update = { spec, rollback: true };
       const review = reviewOn(this.terminal, flags, `roll back service ${spec.annotations.name}`);
-      await withLatestService(cluster, stored, update, (latest) =>
-        updateService(cluster, latest, update, review),
-      );
-      this.print(id);
-      this.terminal.err(warningsOf(rollbackWarnings([spec], [previousSpec ?? spec])));
-      if (flags.detach) return;
-      const waited = { id, name: spec.annotations.name, acceptsRollback: true };
+      const store = async () => {
+        const service = await withLatestService(cluster, stored, update, (latest) =>
+          updateService(cluster, latest, update, review),
+        );
+        this.print(id);
+        this.terminal.err(warningsOf(rollbackWarnings([spec], [previousSpec ?? spec])));
+        return [service];
+      };
+      const change = { verb: 'rollback', serviceIds: [id], store } as const;
       const progress = progressOn(this.terminal, flags.quiet);
-      await waitForServices(cluster, [waited], { timeoutMs, progress });
-      await checkProtection();
+      await changeAndWait(cluster, change, { timeoutMs, progress, isDetached: flags.detach });
+      if (!flags.detach) await checkProtection();
     });
   }
 }

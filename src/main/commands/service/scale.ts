@@ -9,7 +9,7 @@ import { waitFlags } from '../../cli/service/flags.ts';
 import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import { VALUES } from '../../../shared/spec/values.ts';
 import { SyntaxProblem } from '../../../shared/spec/syntax/problem.ts';
-import { timeoutMsOf, type Waited, waitForServices } from '../../cli/rollout/wait.ts';
+import { changeAndWait, timeoutMsOf } from '../../cli/rollout/wait.ts';
 import { yesFlag } from '../../cli/confirm.ts';
 import { reviewOn } from '../../cli/service/consent.ts';
 import { checkUpdate, unchecked } from '../../../shared/client/service-writes.ts';
@@ -44,6 +44,7 @@ export class ServiceScaleCommand extends ClientCommand {
     const timeoutMs = timeoutMsOf(flags.timeout);
     await withCluster(flags.socket, async (cluster) => {
       const { control } = cluster;
+      const serviceIds: string[] = [];
       // A refusal must come before the first change.
       for (const { reference, replicas } of requests) {
         const stored = await findService(control, reference);
@@ -53,20 +54,20 @@ export class ServiceScaleCommand extends ClientCommand {
           `scale service ${stored.spec.annotations.name}`,
         );
         await checkUpdate(cluster, stored, { spec: scaled(stored.spec, replicas) }, review);
+        serviceIds.push(stored.id);
       }
-      const waited: Waited[] = [];
-      for (const { reference, replicas } of requests) {
-        const { id, spec: wanted } = await retryingConflicts(async () => {
-          const stored = await findService(control, reference);
-          return await unchecked.update(cluster, stored, { spec: scaled(stored.spec, replicas) });
+      const store = () =>
+        Array.fromAsync(requests, async ({ reference, replicas }) => {
+          const service = await retryingConflicts(async () => {
+            const stored = await findService(control, reference);
+            return await unchecked.update(cluster, stored, { spec: scaled(stored.spec, replicas) });
+          });
+          this.print(`${service.spec.annotations.name} scaled to ${replicas}`);
+          return service;
         });
-        const { name } = wanted.annotations;
-        this.print(`${name} scaled to ${replicas}`);
-        waited.push({ id, name, isScaled: true });
-      }
-      if (flags.detach) return;
+      const change = { verb: 'scale', serviceIds, store } as const;
       const progress = progressOn(this.terminal, flags.quiet);
-      await waitForServices(cluster, waited, { timeoutMs, progress });
+      await changeAndWait(cluster, change, { timeoutMs, progress, isDetached: flags.detach });
     });
   }
 }

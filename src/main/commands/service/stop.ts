@@ -9,7 +9,7 @@ import { scheduleOf } from '../../../shared/model/services/schedule.ts';
 import { stoppedSpec } from '../../../shared/model/stopped.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import { ServiceActionCommand } from '../../cli/service/action-command.ts';
-import { untilInterrupted, type WaitOptions } from '../../cli/rollout/wait.ts';
+import { untilInterrupted, type ChangeWait } from '../../cli/rollout/wait.ts';
 
 export class ServiceStopCommand extends ServiceActionCommand {
   static override summary = 'Stop all tasks of services, and keep the services';
@@ -34,9 +34,10 @@ export class ServiceStopCommand extends ServiceActionCommand {
   protected override changeAll(
     cluster: Cluster,
     services: readonly Service[],
-    stop: (service: Service) => Promise<void>,
-    { timeoutMs }: WaitOptions,
-  ): Promise<number> {
+    change: (service: Service) => Promise<Service>,
+    { timeoutMs, isDetached }: ChangeWait,
+  ): Promise<void> {
+    const stop = async (service: Service): Promise<void> => void (await change(service));
     const { clock } = cluster;
     const deadlineMs = timeoutMs > 0 ? clock.nowMs() + timeoutMs : Infinity;
     const onNote = (text: string): void => this.terminal.err(`${singleLine(text)}\n`);
@@ -49,16 +50,10 @@ export class ServiceStopCommand extends ServiceActionCommand {
           'the stop was interrupted; run the command again to stop the remaining services';
         throw new ClientError('interrupted', text, { cause });
       }
-      return timeoutMs > 0 ? Math.max(1, deadlineMs - clock.nowMs()) : 0;
+      if (isDetached === true) return;
+      const leftMs = timeoutMs > 0 ? Math.max(1, deadlineMs - clock.nowMs()) : 0;
+      const ids = services.map(({ id }) => id);
+      await waitUntilStopped(cluster, ids, { timeoutMs: leftMs, signal });
     });
-  }
-
-  protected override wait(
-    cluster: Cluster,
-    services: readonly Service[],
-    { timeoutMs }: WaitOptions,
-  ): Promise<void> {
-    const ids = services.map(({ id }) => id);
-    return untilInterrupted((signal) => waitUntilStopped(cluster, ids, { timeoutMs, signal }));
   }
 }

@@ -1,6 +1,8 @@
 /** `skein service update`: changes a service, and waits until it has converged. */
 import { argument } from '../../cli/flags/arguments.ts';
+import type { Warning } from '../../../shared/client/consequences/check.ts';
 import { deepEqual } from '../../../shared/kit/deep-equal.ts';
+import type { Service } from '../../../shared/wire/gen/objects.ts';
 import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import { ClientCommand } from '../../cli/base-commands/client-command.ts';
 import { CommandError, ExitCode } from '../../cli/command-error.ts';
@@ -20,7 +22,7 @@ import { updatedSpec } from '../../cli/service/spec-of-flags.ts';
 import { shellWords } from '../../../shared/spec/syntax/words.ts';
 import { yesFlag } from '../../cli/confirm.ts';
 import { reviewOn } from '../../cli/service/consent.ts';
-import { NotConverged, timeoutMsOf, waitForServices } from '../../cli/rollout/wait.ts';
+import { changeAndWait, NotConverged, timeoutMsOf } from '../../cli/rollout/wait.ts';
 import { linesOnceOn, warningsOf } from '../../cli/present/plan.ts';
 import {
   protectionCheck,
@@ -29,7 +31,6 @@ import {
 } from '../../../shared/client/deploy/apply/protection.ts';
 import { deployWarnings } from '../../../shared/client/deploy/warnings/warnings.ts';
 import { listedImage } from '../../cli/images/listed-image.ts';
-import { withRouteBaselines } from '../../../shared/client/rollout/route-baseline.ts';
 import { updateService, withLatestService } from '../../../shared/client/service-writes.ts';
 import { knownRisks } from '../../../shared/client/data-notes.ts';
 
@@ -103,45 +104,41 @@ export class ServiceUpdateCommand extends ClientCommand {
         if (flags.force) spec = withTask(spec, { forceUpdate: spec.task.forceUpdate + 1 });
         return await withReferences(control, spec);
       };
-      const written = await withLatestService(cluster, first, flags, async (service) => {
+      const warn = (found: readonly Warning[]): void => this.terminal.err(warningsOf(found));
+      const write = async (service: Service) => {
         const spec = await withFlags(service.spec);
         if (!flags.rollback && deepEqual(spec, service.spec))
           throw new CommandError('no changes detected');
         const next = flags.rollback ? (service.previousSpec ?? spec) : spec;
         const known = await knownRisks(cluster, [next]);
         const checkProtection = await protectionCheck(cluster, [next]);
-        const { name } = service.spec.annotations;
-        const target = { id, name, acceptsRollback: flags.rollback, followsRun: flags.force };
-        const waited = flags.detach
-          ? []
-          : await withRouteBaselines(cluster, [target], { isRollback: flags.rollback });
-        await updateService(cluster, service, { spec, rollback: flags.rollback }, review);
-        return { service, spec, next, known, checkProtection, waited };
-      });
-      const { service, spec, next, known, checkProtection, waited } = written;
-      const warn = (text: string): void => this.terminal.err(text);
-      this.print(id);
-      if (flags.rollback) warn(warningsOf(rollbackWarnings([service.spec], [next])));
-      const warnings = deployWarnings(cluster, { services: [spec] });
-      this.terminal.err(warningsOf(await warnings.ofRoutes()));
-      if (!deepEqual(spec.endpoint, service.spec.endpoint)) {
-        this.terminal.err(warningsOf(await warnings.afterApply([id])));
-      }
-      const noteData = async (): Promise<void> => {
-        if (!flags.rollback) warn(warningsOf(await warnings.afterRollout(known)));
+        const update = { spec, rollback: flags.rollback };
+        const stored = await updateService(cluster, service, update, review);
+        const warnings = deployWarnings(cluster, { services: [spec] });
+        return { service, stored, spec, next, known, checkProtection, warnings };
       };
-      if (flags.detach) return await noteData();
+      let written: Awaited<ReturnType<typeof write>> | undefined;
+      const store = async () => {
+        written = await withLatestService(cluster, first, flags, write);
+        const { service, stored, spec, next, warnings } = written;
+        this.print(id);
+        if (flags.rollback) warn(rollbackWarnings([service.spec], [next]));
+        warn(await warnings.ofRoutes());
+        if (!deepEqual(spec.endpoint, service.spec.endpoint)) warn(await warnings.afterApply([id]));
+        return [stored];
+      };
+      const verb = flags.rollback ? 'rollback' : flags.force ? 'restart' : 'update';
       const progress = progressOn(this.terminal, flags.quiet);
-      await waitForServices(cluster, waited, {
-        timeoutMs,
-        progress,
-        rollsBackRoutes: true,
-      }).catch(async (error: unknown) => {
-        if (error instanceof NotConverged) warn(warningsOf(await undoneWarnings(cluster, [next])));
+      const options = { timeoutMs, progress, isDetached: flags.detach };
+      try {
+        await changeAndWait(cluster, { verb, serviceIds: [id], store }, options);
+      } catch (error) {
+        if (written && error instanceof NotConverged)
+          warn(await undoneWarnings(cluster, [written.next]));
         throw error;
-      });
-      await noteData();
-      await checkProtection();
+      }
+      if (written && !flags.rollback) warn(await written.warnings.afterRollout(written.known));
+      if (!flags.detach) await written?.checkProtection();
     });
   }
 }
