@@ -29,13 +29,12 @@ async function waited(inner: FakeTerminal, seconds: number): Promise<string> {
   return inner.stderr;
 }
 
-test('[RLS20] a log gets the status after each silence, ever more rarely', async () => {
+test('[RLS20] a log gets the status after each 30 seconds of silence', async () => {
   assert.equal(await waited(new FakeTerminal(), 29), 'Warning: one\n');
-  assert.deepEqual((await waited(new FakeTerminal(), 400)).split('\n').slice(1, -1), [
+  assert.deepEqual((await waited(new FakeTerminal(), 100)).split('\n').slice(1, -1), [
     '[30s] Building web',
+    '[60s] Building web',
     '[90s] Building web',
-    '[210s] Building web',
-    '[330s] Building web',
   ]);
 });
 

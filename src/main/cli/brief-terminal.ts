@@ -1,6 +1,5 @@
-/** The terminal of a deploy without `--verbose`. Code that finds it prints a summary, and its details as the status. */
+/** The terminal of a deploy without `--verbose`, and of long work on volumes. Code that finds it prints a summary, and its details as the status. */
 import type { Clock } from '../../shared/client/cluster.ts';
-import { backoffMs } from '../../shared/kit/backoff.ts';
 import { singleLine } from '../../shared/kit/message-lines.ts';
 import { realClock } from '../cluster/rpc/cluster.ts';
 import { wrap } from './present/table.ts';
@@ -8,7 +7,7 @@ import { paint, type Terminal } from './terminal/terminal.ts';
 
 const TICK_MS = 1000;
 /** How long a log stays silent before it gets the status as a line. */
-const SILENCE = { firstMs: 30_000, maxMs: 120_000 } as const;
+const SILENCE_MS = 30_000;
 const STATUS_LINES_MAX = 4;
 const WIDTH_DEFAULT = 80;
 
@@ -28,9 +27,7 @@ export class BriefTerminal implements Terminal {
   #general: string | undefined;
   #hasFailed = false;
   #drawn = 0;
-  #printed = 0;
   #printedAtMs: number;
-  #reminders = 0;
 
   constructor(inner: Terminal, clock: Clock = realClock, isQuiet = false) {
     this.isQuiet = isQuiet;
@@ -53,11 +50,6 @@ export class BriefTerminal implements Terminal {
 
   get progressColumns(): number | undefined {
     return this.#inner.progressColumns;
-  }
-
-  /** The number of lines that stay. */
-  get printed(): number {
-    return this.#printed;
   }
 
   /** The deploy has failed. What follows, such as a rollback, prints only its warnings. */
@@ -121,7 +113,6 @@ export class BriefTerminal implements Terminal {
     if (text === '') return;
     this.#erase();
     this.#inner[to](text);
-    this.#printed += text.split('\n').length - 1;
     this.#printedAtMs = this.#clock.nowMs();
     this.#draw();
   }
@@ -132,10 +123,8 @@ export class BriefTerminal implements Terminal {
       await this.#clock.sleep(TICK_MS, ended).catch(() => undefined);
       if (ended.aborted) return;
       if (this.live) this.#draw();
-      else if (this.#clock.nowMs() - this.#printedAtMs >= backoffMs(SILENCE, this.#reminders)) {
-        this.#reminders += 1;
+      else if (this.#clock.nowMs() - this.#printedAtMs >= SILENCE_MS)
         this.err(`${this.#statusLine()}\n`);
-      }
     }
   }
 

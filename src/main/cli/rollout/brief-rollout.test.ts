@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
+import type { Cluster } from '../../../shared/client/cluster.ts';
 import { ClientError } from '../../../shared/client/errors.ts';
 import type { Judgement } from '../../../shared/client/rollout/convergence.ts';
 import type { RolloutEvent, RolloutTarget } from '../../../shared/client/rollout/rollout.ts';
@@ -73,4 +74,22 @@ describe('[RLS99] the line that the new release is serving', () => {
     assert.equal(printed([db], [ready(db)]), '');
     assert.equal(printed([web], [ready(web, { ready: 0, wanted: 0 })]), '');
   });
+});
+
+test('[RLS182] the last lines of a failed task are printed whole, however much was printed before', async () => {
+  const lines = Array.from({ length: 30 }, (_, at) => `error ${at}: ${'x'.repeat(300)}\n`);
+  const log = new FakeTerminal();
+  const terminal = new BriefTerminal(log);
+  terminal.err('a line of the plan\n'.repeat(20));
+  const rollout = new BriefRollout(terminal, [migrate]);
+  const task = { kind: 'task', id: 't', name: 'migrate.1' } as const;
+  rollout.take({
+    type: 'task-failed',
+    service: migrate,
+    task,
+    output: { lines, error: undefined },
+  });
+  terminal.endStatus();
+  await rollout.conclude({} as Cluster, []);
+  assert.ok(log.stderr.endsWith(lines.map((line) => `    ${line}`).join('')), log.stderr);
 });

@@ -3,7 +3,6 @@ import type { Failure } from '../../../shared/client/deploy/failures.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import type { Judgement } from '../../../shared/client/rollout/convergence.ts';
 import {
-  excerptOf,
   type LastLines,
   lastLines,
   shortenedLines,
@@ -21,11 +20,16 @@ import { namesText } from '../present/plan.ts';
 const STARTS_MAX = 5;
 const WAITS_SHOWN = 3;
 const ERRORS_MAX = 3;
-/** The lines of a failed deploy: in all, and after the log, for a rollback, the errors and the closing lines. */
-const FAILURE_LINES = { all: 30, afterLog: 8 + ERRORS_MAX } as const;
-const LOG_LINES = { min: 6, max: 10 } as const;
 
 type Log = { readonly task: string; readonly output: LastLines; readonly isRunning: boolean };
+
+/** A running task's log is mostly requests. That of a failed task is printed whole, because any line may be the cause. */
+const logText = ({ task, output, isRunning }: Log): string =>
+  lastLinesText(
+    task,
+    isRunning ? { ...output, lines: shortenedLines(output.lines) } : output,
+    isRunning,
+  );
 
 /** Services that are not ready come first, and one with a problem before the others. */
 const rank = ({ problem, ready, wanted, waitsFor = [] }: Judgement): number =>
@@ -81,7 +85,7 @@ export class BriefRollout {
     const names = failures.length > 0 ? failures.map(({ service }) => service.name) : undefined;
     const logs = [...(names ?? this.#logs.keys())].flatMap((name) => this.#logs.get(name) ?? []);
     const log = logs[0] ?? (await this.#runningLog(cluster, names?.[0] ?? ''));
-    if (log !== undefined) terminal.err(this.#logText(log));
+    if (log !== undefined) terminal.err(logText(log));
   }
 
   #noteStart(
@@ -146,15 +150,6 @@ export class BriefRollout {
     const task = this.#firstTasks.get(service);
     if (task === undefined) return undefined;
     return { task: slotName(task), output: await lastLines(cluster, task.id), isRunning: true };
-  }
-
-  #logText({ task, output, isRunning }: Log): string {
-    const left = FAILURE_LINES.all - FAILURE_LINES.afterLog - this.#terminal.printed - 1;
-    const room = Math.min(LOG_LINES.max, Math.max(LOG_LINES.min, left));
-    // Two earlier lines that look like the cause, each with a gap after it.
-    const short = shortenedLines(output.lines);
-    const lines = short.length <= room ? short : excerptOf(short, { end: room - 4, causes: 1 });
-    return lastLinesText(task, { ...output, lines }, isRunning);
   }
 }
 

@@ -19,16 +19,13 @@ export type LastLines = {
 };
 
 /** A stack trace or shutdown notices can follow the cause by many lines. */
-export function excerptOf(
-  lines: readonly string[],
-  shown: Readonly<Record<keyof typeof SHOWN, number>> = SHOWN,
-): readonly string[] {
-  if (lines.length <= shown.end + 2 * shown.causes) return lines;
-  const endAt = lines.length - shown.end;
+export function excerptOf(lines: readonly string[]): readonly string[] {
+  if (lines.length <= SHOWN.end + 2 * SHOWN.causes) return lines;
+  const endAt = lines.length - SHOWN.end;
   const causes = lines
     .slice(0, endAt)
     .flatMap((line, at) => (CAUSE.test(line) && !STACK_FRAME.test(line) ? at : []));
-  const kept = new Set([...causes.slice(0, shown.causes), ...causes.slice(-shown.causes)]);
+  const kept = new Set([...causes.slice(0, SHOWN.causes), ...causes.slice(-SHOWN.causes)]);
   return lines.flatMap((line, at) => {
     if (at >= endAt || kept.has(at)) return line;
     return kept.has(at - 1) ? '[...]\n' : [];
