@@ -24,6 +24,7 @@ import {
   VolumePolicy,
   VolumeRecord,
   VolumeRecordState,
+  SetAsideDataReason,
   StartCheckState,
 } from '../../shared/wire/gen/volume_records.ts';
 import type { Init } from '../../shared/wire/runtime.ts';
@@ -196,6 +197,21 @@ test('the advice leads from an unprotected volume to one that fails over', async
   );
   await cluster.volume({ ...copyOn('b', timestampOf(1000)), lease }, PROVEN);
   assert.match((await cluster.find('automatic-failover')).advice ?? '', /older than max_loss/);
+});
+
+test('[PRB156] the data that a drain has left is the way back, and a newer backup is named too', async () => {
+  await using cluster = await openCluster();
+  await cluster.service('db', MOUNT, 'a');
+  await cluster.type('skein volume update --backup-to vault data');
+  const ago = (minutes: number) => timestampOf(Date.now() - minutes * 60_000);
+  const textWith = async (nodeId: string, movedAt: number): Promise<string> => {
+    const moved = { reason: SetAsideDataReason.MOVED, place: { nodeId }, at: ago(movedAt) };
+    await cluster.volume({ setAside: [moved] }, { ...BACKED_UP, lastAt: ago(27) });
+    return (await cluster.find('no-copy')).text;
+  };
+  assert.match(await textWith('b', 5), /run "skein volume failover data"\. [^.]* last 5 ?m\w*$/);
+  assert.match(await textWith('b', 50), /failover data".* last 50.*backup restore data".* last 27/);
+  assert.match(await textWith('removed', 5), /until you run "skein backup restore data"/);
 });
 
 test('a backup or copy that would not bring the data back does not count', async () => {

@@ -3,7 +3,7 @@ import type { Cluster } from '../../../shared/client/cluster.ts';
 import { allVolumes } from '../../../shared/client/data-notes.ts';
 import { nodeName, skeinCommand } from '../../../shared/client/diagnosis/diagnosis.ts';
 import { heldServiceIds } from '../../../shared/client/held-services.ts';
-import { completeCopiesOf } from '../../../shared/model/data/volume-moves.ts';
+import { failoverCopyOf } from '../../../shared/model/data/volume-moves.ts';
 import { referenceOf } from '../../../shared/model/data/volume-reference.ts';
 import { mountsInUse, titleAmong } from '../../../shared/model/data/volume-titles.ts';
 import { isEngineNode } from '../../../shared/model/nodes/engines.ts';
@@ -39,10 +39,7 @@ async function volumeItems(
     const home = dead.find((node) => node.id === record?.home?.nodeId);
     if (record === undefined || home === undefined || failingOver.has(`${name}@${home.id}`))
       continue;
-    const hasCopy = completeCopiesOf(record).some(({ place }) =>
-      live.some((node) => node.id === place?.nodeId),
-    );
-    if (!hasCopy) {
+    if (!failoverCopyOf(record, (nodeId) => live.some((node) => node.id === nodeId))) {
       if (backupAt !== undefined) backedUp.push(name);
       continue;
     }

@@ -3,7 +3,11 @@ import { pageOf, wordFilter } from '../../../shared/console/paging.ts';
 import type { VolumeRow, VolumesView } from '../../../shared/console/views.ts';
 import { byAlphabet } from '../../../shared/kit/alphabet.ts';
 import { hasDrills, tookText } from '../../../shared/model/backups/drills.ts';
-import { newestCopyOf, operationText } from '../../../shared/model/data/volume-moves.ts';
+import {
+  fallbacksOf,
+  newestCopyOf,
+  operationText,
+} from '../../../shared/model/data/volume-moves.ts';
 import { isLost } from '../../../shared/model/data/volume-status.ts';
 import { modeName } from '../../../shared/model/data/volumes.ts';
 import { wordFor } from '../../../shared/spec/message-json.ts';
@@ -34,8 +38,9 @@ function volumeRow(volume: NamedVolume, codes: readonly string[]): VolumeRow {
     userCount: volume.usedBy.length,
     state: wordFor(NamedVolumeStatus, volume.status),
     ...(isLost(volume) &&
-      copy !== undefined &&
-      record?.operation === undefined && { canFailOver: true }),
+      record !== undefined &&
+      fallbacksOf(record).length > 0 &&
+      record.operation === undefined && { canFailOver: true }),
     operation: clipped(record === undefined ? '' : operationText(record, volume.progress)),
     copy: hasCopies
       ? {

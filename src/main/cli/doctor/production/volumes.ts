@@ -9,7 +9,11 @@ import {
   failedChecksOf,
   isFailoverReady,
 } from '../../../../shared/model/data/volume-failover.ts';
-import { completeCopiesOf } from '../../../../shared/model/data/volume-moves.ts';
+import {
+  completeCopiesOf,
+  failoverCopyOf,
+  predatesBackup,
+} from '../../../../shared/model/data/volume-moves.ts';
 import { isSticky } from '../../../../shared/model/data/volumes.ts';
 import { DEFAULT_FAILOVER } from '../../../../shared/spec/volume-settings.ts';
 import { stackOf } from '../../../../shared/stack/labels.ts';
@@ -72,6 +76,27 @@ function downText({ usedBy, mode }: Volume): string {
 const lossText = ({ name }: Volume, ageMs: number): string =>
   `Volume ${name} loses the writes of the last ${ageText(ageMs)}`;
 
+/** Whether the node would still be up without the host. */
+const survives = ({ hosts }: Facts, { host }: Volume, nodeId = ''): boolean =>
+  hosts.isUp(nodeId) && !hosts.isOn(nodeId, host);
+
+/** The outage until a user takes the way back, which `skein problems` would then name too. */
+function outageText(facts: Facts, volume: Volume, hasBackup: boolean): string {
+  const { record, backupAt } = volume;
+  const down = downText(volume);
+  const copy = failoverCopyOf(record, (id) => survives(facts, volume, id));
+  const restore = `${restoreAdvice(record, facts.volumes).text}. ${lossText(volume, facts.nowMs - millisOf(backupAt))}`;
+  if (copy === undefined)
+    return hasBackup
+      ? `${down} until you run ${restore}`
+      : `${down}, with no copy of volume ${volume.name} to take over`;
+  const failover = skeinCommand('volume', 'failover', referenceOf(volume, facts.volumes));
+  const text = `${down} until you run "${failover}". ${lossText(volume, hostAgeMs(copy.at, facts.nowMs))}`;
+  return hasBackup && predatesBackup(copy, backupAt)
+    ? `${text}. Its backup is newer, so you can instead run ${restore}`
+    : text;
+}
+
 function automationFix({ hosts, networks }: Facts, { name, services, settings }: Volume): Fix {
   const isHostNetwork = (target: string): boolean =>
     networks.some(({ id, spec }) => id === target && networkDriver(spec) === 'host');
@@ -114,11 +139,9 @@ function obstacleOf(
     : undefined;
 }
 
-function ofFailover(facts: Facts, volume: Volume, copy: VolumeStandby): Verdict {
+function ofFailover(facts: Facts, volume: Volume, copy: VolumeStandby, text: string): Verdict {
   const ageMs = hostAgeMs(copy.capturedAt, facts.nowMs);
   const loss = lossText(volume, ageMs);
-  const failover = skeinCommand('volume', 'failover', referenceOf(volume, facts.volumes));
-  const text = `${downText(volume)} until you run "${failover}". ${loss}`;
   const after = volume.settings?.copies?.failover?.after;
   const [failed] = failedChecksOf(volume.record, facts.nowMs);
   if (failed && volume.record.startChecks.every(({ state }) => state !== StartCheckState.PASSED))
@@ -151,17 +174,15 @@ function ofFailover(facts: Facts, volume: Volume, copy: VolumeStandby): Verdict 
 }
 
 function* ofVolume(facts: Facts, volume: Volume): Iterable<Verdict> {
-  const { name, record, host, usedBy, settings } = volume;
+  const { name, record, usedBy, settings } = volume;
   if (ANONYMOUS.test(name) && settings === undefined) {
     // Its service has the finding about the loss of the data.
-    if (usedBy.length > 0) yield withoutCopy(facts, volume, false);
+    if (usedBy.length > 0) yield withoutCopy(facts, volume, outageText(facts, volume, false));
     return;
   }
   const backups = new VolumeBackups(facts, volume);
   const lack = backups.lack();
-  const copy = completeCopiesOf(record).find(
-    ({ place }) => place && facts.hosts.isUp(place.nodeId) && !facts.hosts.isOn(place.nodeId, host),
-  );
+  const copy = completeCopiesOf(record).find(({ place }) => survives(facts, volume, place?.nodeId));
   const dump = lack && backups.dump();
   // The dump's volume has a finding of its own if its backups would not survive.
   if (dump !== undefined)
@@ -173,7 +194,7 @@ function* ofVolume(facts: Facts, volume: Volume): Iterable<Verdict> {
   else if (lack !== undefined && copy === undefined) {
     const lost = {
       code: 'unprotected-volume',
-      text: `volume ${name} is lost: no running host has a copy, and ${lack.text}`,
+      text: `volume ${name} is lost: no running host has a standby copy, and ${lack.text}`,
     };
     const isChosen =
       volume.writtenMode === VolumeMode.LOOSE && !settings?.backup && !settings?.copies;
@@ -187,21 +208,13 @@ function* ofVolume(facts: Facts, volume: Volume): Iterable<Verdict> {
       severity: 'risk',
       text: `volume ${name} depends on its standby copy alone: ${lack.text}`,
     };
-  if (usedBy.length > 0)
-    yield copy ? ofFailover(facts, volume, copy) : withoutCopy(facts, volume, lack === undefined);
+  if (usedBy.length === 0) return;
+  const text = outageText(facts, volume, lack === undefined);
+  yield copy ? ofFailover(facts, volume, copy, text) : withoutCopy(facts, volume, text);
 }
 
-function withoutCopy(facts: Facts, volume: Volume, hasBackup: boolean): Verdict {
-  const restore = restoreAdvice(volume.record, facts.volumes).text;
-  const end = hasBackup
-    ? ` until you run ${restore}. ${lossText(volume, facts.nowMs - millisOf(volume.backupAt))}`
-    : `, with no copy of volume ${volume.name} to take over`;
-  return {
-    code: 'no-copy',
-    severity: 'outage',
-    text: downText(volume) + end,
-    ...copyFix(facts, volume),
-  };
+function withoutCopy(facts: Facts, volume: Volume, text: string): Verdict {
+  return { code: 'no-copy', severity: 'outage', text, ...copyFix(facts, volume) };
 }
 
 /** Whether it is an anonymous volume that only shares the copies of another, whose findings cover both. */

@@ -46,6 +46,7 @@ import {
   causeToMove,
   isVolumeLost,
   remainingCopies,
+  usableCopy,
 } from '../../../workloads/volumes/moves/wishes.ts';
 import { settingsOf, volumeRecords } from '../../../workloads/volumes/stored.ts';
 import { configuredMs } from '../../../workloads/volumes/untracked.ts';
@@ -171,11 +172,8 @@ const isPulling = (record: VolumeRecord, nowMs: number): boolean =>
 /** A volume that no service uses does not fail over. */
 const isUsed = (view: View, volume: Volume): boolean => slotsOf(view, volume).length > 0;
 
-const canFailOver = (view: View, record: VolumeRecord): boolean =>
-  remainingCopies(view, record).some(({ place }) => isAlive(view.nodes.get(place.nodeId)));
-
 function recoveryCommand(view: View, record: VolumeRecord): string {
-  if (canFailOver(view, record)) return skeinCommand('volume', 'failover', record.name);
+  if (usableCopy(view, record)) return skeinCommand('volume', 'failover', record.name);
   // A node that comes back has newer data than a backup.
   if (remainingCopies(view, record).length > 0) return skeinCommand('node', 'ls');
   return settingsOf(view, record)?.backup === undefined
@@ -202,7 +200,7 @@ function* ofFailover(view: View, volume: Volume, nowMs: number): Iterable<Findin
   if (isVolumeLost(view, record)) {
     if (leaseOf(record)?.writerRuns === true) return;
     // After a restore of the cluster, "volume-unconfirmed" says what to do.
-    if (record.unconfirmed !== undefined && !canFailOver(view, record)) return;
+    if (record.unconfirmed !== undefined && !usableCopy(view, record)) return;
     const warning = undoWarning(record);
     const reason = `it does not fail over automatically: ${obstacle.error}${warning && `. ${warning}`}`;
     yield { code: 'failover-blocked', sinceMs, reason, command: recoveryCommand(view, record) };
@@ -229,7 +227,7 @@ function* ofHome(view: View, volume: Volume, nowMs: number): Iterable<Finding> {
   const outage = engineOutageOf(node.description);
   if (outage?.isDisk === true) {
     const pending = isUsed(view, volume) ? pendingFailoverText(record) : undefined;
-    const isManual = pending === undefined && canFailOver(view, record);
+    const isManual = pending === undefined && usableCopy(view, record) !== undefined;
     yield {
       code: 'volume-unreadable',
       sinceMs: changedMs,

@@ -3,19 +3,18 @@ import { skeinCommand } from '../../../../shared/client/diagnosis/diagnosis.ts';
 import { byCaptureTime } from '../../../../shared/model/data/data-order.ts';
 import { restoreAdvice } from '../../../../shared/model/data/restore-advice.ts';
 import { isFailoverReady, leaseOf } from '../../../../shared/model/data/volume-failover.ts';
-import { type Fallback, undoWarning } from '../../../../shared/model/data/volume-moves.ts';
+import { predatesBackup, undoWarning } from '../../../../shared/model/data/volume-moves.ts';
 import { titleAmong } from '../../../../shared/model/data/volume-titles.ts';
 import { hostDate } from '../../../../shared/model/host-time.ts';
 import { namesText } from '../../../../shared/model/monitoring/problem-text.ts';
 import { sentence } from '../../../../shared/model/monitoring/sentence.ts';
-import { isAlive } from '../../../../shared/model/states.ts';
 import { durationMs, millisOf } from '../../../../shared/model/time.ts';
 import type { SentencePart } from '../../../../shared/wire/gen/problems.ts';
 import type { View } from '../../../cluster/store/view.ts';
 import { backedUpAt } from '../../../workloads/volumes/backup-state.ts';
 import { knownVolumes } from '../../../workloads/volumes/known-volumes.ts';
 import { groupOf, type Volume } from '../../../workloads/volumes/moves/groups.ts';
-import { remainingCopies } from '../../../workloads/volumes/moves/wishes.ts';
+import { remainingCopies, usableCopy } from '../../../workloads/volumes/moves/wishes.ts';
 import { anonymousMounts } from '../../../workloads/volumes/node-data/kept-volumes.ts';
 
 /** Such as `volumes a, b`. */
@@ -40,9 +39,6 @@ export type Stranded = {
   readonly manual: readonly string[];
 };
 
-const usableCopy = (view: View, { value }: Volume): Fallback | undefined =>
-  remainingCopies(view, value).find(({ place }) => isAlive(view.nodes.get(place.nodeId)));
-
 /** One failover takes a whole group. */
 function commandsOf(view: View, volumes: readonly Volume[]): string {
   const covered = new Set<string>();
@@ -66,10 +62,13 @@ function obstacleOf(view: View, waiting: readonly Volume[], uncopied: readonly V
     : `${volumes} cannot fail over automatically: ${error}`;
 }
 
-function backupNote(view: View, uncopied: readonly Volume[], host: string): SentencePart[][] {
+function backupNote(view: View, volumes: readonly Volume[], host: string): SentencePart[][] {
   // A copy whose node is away may return, and is newer than a backup.
-  const alone = uncopied.filter(({ value }) => remainingCopies(view, value).length === 0);
-  const saved = alone.find((volume) => backedUpAt(view, volume) !== undefined);
+  const alone = volumes.filter(({ value }) => remainingCopies(view, value).length === 0);
+  const saved = volumes.find((volume) => {
+    const [at, copy] = [backedUpAt(view, volume), usableCopy(view, volume.value)];
+    return copy ? predatesBackup(copy, at) : at !== undefined && alone.includes(volume);
+  });
   const unsaved = alone.filter((volume) => backedUpAt(view, volume) === undefined);
   const notes =
     unsaved.length === 0
@@ -92,11 +91,11 @@ export function strandedOf(
   volumes: readonly Volume[],
   { host, downMs }: { readonly host: string; readonly downMs: number | undefined },
 ): Stranded {
-  const copied = volumes.filter((volume) => usableCopy(view, volume) !== undefined);
+  const copied = volumes.filter(({ value }) => usableCopy(view, value) !== undefined);
   const uncopied = volumes.filter((volume) => !copied.includes(volume));
   const waiting = copied.filter(({ value }) => downMs === undefined || !isFailoverReady(value));
   const oldest = copied
-    .flatMap((volume) => usableCopy(view, volume) ?? [])
+    .flatMap(({ value }) => usableCopy(view, value) ?? [])
     .toSorted(byCaptureTime)
     .at(-1);
   const afterMs = Math.max(...copied.map(({ value }) => durationMs(leaseOf(value)?.after)));
@@ -109,7 +108,7 @@ export function strandedOf(
     commands: commandsOf(view, copied),
     notes: [
       ...(warning === undefined ? [] : [sentence`${warning}`]),
-      ...backupNote(view, uncopied, host),
+      ...backupNote(view, isAutomatic ? [] : volumes, host),
     ],
     manual: waiting.flatMap(({ value }) => (value.failoverObstacle ? [] : value.name)),
   };

@@ -17,10 +17,9 @@ import type { View } from '../../../cluster/store/view.ts';
 import { makeWay, refuseBusy, startOperation, targetOf, volumeOf } from './begin.ts';
 import { failoverGroupOf, optionalVolumesOf, taskGroupOf, type Volume } from './groups.ts';
 import { checkOn, currentChecks, whyNotPassed } from './start-checks.ts';
-import { isVolumeLost } from './wishes.ts';
+import { isVolumeLost, usableCopy } from './wishes.ts';
 import { restoreAdvice } from '../../../../shared/model/data/restore-advice.ts';
 import { byCaptureTime } from '../../../../shared/model/data/data-order.ts';
-import { isAlive } from '../../../../shared/model/states.ts';
 import { migrationsSince } from '../restored-data.ts';
 import { knownVolumes } from '../known-volumes.ts';
 
@@ -44,10 +43,11 @@ function newestCopy(view: View, volume: Volume): Fallback {
       `its node ${home?.hostname ?? ''} is up. To move the volume without loss: skein volume move ${name} NODE`,
     );
   }
-  const copies = fallbacksOf(volume.value);
-  const copy = copies.find(({ place }) => isAlive(view.nodes.get(place.nodeId)));
+  const copy = usableCopy(view, volume.value);
   if (copy !== undefined) return copy;
-  const nodes = [...new Set(copies.map(({ place }) => place.hostname))].join(', ');
+  const nodes = [...new Set(fallbacksOf(volume.value).map(({ place }) => place.hostname))].join(
+    ', ',
+  );
   throw refuse(
     `${nodes === '' ? 'it has no copy' : `the nodes with its copies are down (${nodes})`}. ` +
       `Wait for a node, accept its disk if "skein problems" lists that as refused, or run ${restoreAdvice(volume.value, knownVolumes(view)).text} or "skein volume reset ${name}"` +

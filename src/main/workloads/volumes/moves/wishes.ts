@@ -4,6 +4,7 @@ import { concurrencyOf, sharesData } from '../../../../shared/model/data/data-sh
 import { claimantOfSlot } from '../../../../shared/model/data/data.ts';
 import {
   type Fallback,
+  failoverCopyOf,
   fallbacksOf,
   isHalted,
 } from '../../../../shared/model/data/volume-moves.ts';
@@ -40,6 +41,9 @@ export const isVolumeLost = (view: View, record: VolumeRecord): boolean =>
 /** The copies that a message may offer. The record of a lost volume also lists those on removed nodes. */
 export const remainingCopies = (view: View, record: VolumeRecord): readonly Fallback[] =>
   fallbacksOf(record).filter(({ place }) => view.nodes.get(place.nodeId) !== undefined);
+
+export const usableCopy = (view: View, record: VolumeRecord): Fallback | undefined =>
+  failoverCopyOf(record, (id) => isAlive(view.nodes.get(id)));
 
 const follows = ({ mode, state }: VolumeRecord): boolean =>
   mode === VolumeMode.FOLLOW && state === VolumeRecordState.BOUND;
