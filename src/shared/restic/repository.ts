@@ -58,6 +58,7 @@ export type BackupOptions = {
   readonly exclude?: readonly string[];
   /** Files may be deleted while they are read. */
   readonly isLive?: boolean;
+  readonly onBytes?: (bytes: number, totalBytes: number) => void;
 };
 
 export type BackupSummary = { id: string; bytes: number; addedBytes: number };
@@ -247,6 +248,8 @@ export class Repository {
         summary.bytes = numberIn(json, 'total_bytes_processed');
         summary.addedBytes = numberIn(json, 'data_added');
       }
+      if (json['message_type'] === 'status')
+        options.onBytes?.(numberIn(json, 'bytes_done'), numberIn(json, 'total_bytes'));
       const before = done;
       done = numberIn(json, 'bytes_done') + numberIn(json, 'files_done');
       if (done !== before) progressed();

@@ -22,6 +22,7 @@ import { engineClient } from '../../shared/host/docker/client.ts';
 import { Baselines } from './baselines.ts';
 import { Captures } from './capture/captures.ts';
 import { DockerVolumes, type VolumeEngine } from './engine.ts';
+import { backupJobId } from '../../shared/model/backups/backups.ts';
 import { JobWork } from './job-work.ts';
 import { Jobs } from './jobs.ts';
 import { Leftovers } from './leftovers.ts';
@@ -89,6 +90,7 @@ export class VolumeHost {
     this.#tools = {
       capture: (request, signal) => captures.capture(request, signal),
       exec: (place, command, signal) => captures.exec(place, command, signal),
+      showProgress: (recordId, progress) => this.#jobs.show(backupJobId(recordId), progress),
       hostPath: (path) => join(hostRoot, path),
       directory,
       log,

@@ -4,7 +4,8 @@ import {
   type VolumeJob,
   VolumeJobStatus,
   VolumeJobStatusState,
-  type VolumeProgress,
+  type VolumeBytes,
+  VolumeProgress,
 } from '../../shared/wire/gen/volume_jobs.ts';
 import type { VolumeLog } from './tools.ts';
 
@@ -14,7 +15,7 @@ export type RunningJob = {
   readonly job: VolumeJob;
   /** Aborts when the job is no longer listed, also after its end. */
   readonly signal: AbortSignal;
-  readonly onProgress: (progress: VolumeProgress) => void;
+  readonly onProgress: (progress: Partial<VolumeProgress>, recordId?: string) => void;
 };
 
 export type JobResult = Partial<
@@ -32,6 +33,7 @@ type Listed = { readonly abort: AbortController; status: VolumeJobStatus };
 export class Jobs {
   readonly #options: JobsOptions;
   readonly #listed = new Map<string, Listed>();
+  readonly #unlisted = new Map<string, VolumeJobStatus>();
   readonly #running = new Set<Promise<void>>();
   #progressTimer: NodeJS.Timeout | undefined;
 
@@ -59,6 +61,13 @@ export class Jobs {
     this.#report();
   }
 
+  /** Reports the progress of work that the leader has asked for in a call. Undefined ends that. */
+  show(id: string, progress: VolumeBytes | undefined): void {
+    if (progress === undefined) this.#unlisted.delete(id);
+    else this.#unlisted.set(id, VolumeJobStatus.create({ id, progress }));
+    this.#report();
+  }
+
   /** Cancels the jobs without reporting it: the next thread repeats them. */
   async close(): Promise<void> {
     clearTimeout(this.#progressTimer);
@@ -76,7 +85,13 @@ export class Jobs {
       volumes: job.volumes.map(({ name }) => name),
       ms: Math.round(performance.now() - startMs),
     });
-    const onProgress = (progress: VolumeProgress): void => {
+    const onProgress: RunningJob['onProgress'] = (now, recordId) => {
+      const before = listed.status.progress;
+      const volumes = {
+        ...(before?.pass === now.pass && before?.volumes),
+        ...(recordId && { [recordId]: now }),
+      };
+      const progress = VolumeProgress.create({ ...now, volumes });
       listed.status = { ...listed.status, progress };
       if (signal.aborted) return;
       this.#progressTimer ??= setTimeout(() => this.#report(), PROGRESS_EVERY_MS);
@@ -97,6 +112,7 @@ export class Jobs {
   #report(): void {
     clearTimeout(this.#progressTimer);
     this.#progressTimer = undefined;
-    this.#options.onStatuses(Array.from(this.#listed.values(), ({ status }) => status));
+    const statuses = Array.from(this.#listed.values(), ({ status }) => status);
+    this.#options.onStatuses([...statuses, ...this.#unlisted.values()]);
   }
 }

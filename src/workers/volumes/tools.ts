@@ -1,5 +1,6 @@
 /** What the volumes thread offers to the code that makes and restores backups. */
 import type { BackupHooks, BackupStep } from '../../shared/wire/gen/backups.ts';
+import type { VolumeBytes } from '../../shared/wire/gen/volume_jobs.ts';
 
 /** One record's data on this node. */
 export type VolumeRef = {
@@ -56,6 +57,8 @@ export type VolumeTools = {
   exec(place: HookPlace, command: readonly string[], signal: AbortSignal): Promise<boolean>;
   /** Where this process sees a path of the host. A companion runs in a container. */
   hostPath(path: string): string;
+  /** Tells the leader how much of a volume a backup has stored. Undefined ends that. */
+  showProgress?(recordId: string, progress: VolumeBytes | undefined): void;
   /** A private directory in the node's state directory. */
   readonly directory: string;
   readonly log: VolumeLog;

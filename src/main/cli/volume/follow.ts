@@ -17,6 +17,7 @@ import {
   type VolumeOutcome,
 } from '../../../shared/wire/gen/volume_records.ts';
 import type { NamedVolume } from '../../../shared/wire/gen/volumes.ts';
+import { BriefTerminal } from '../brief-terminal.ts';
 import { CommandError } from '../command-error.ts';
 import { wrap } from '../present/table.ts';
 import { progressOn } from '../rollout/progress.ts';
@@ -26,8 +27,6 @@ import { boundServices } from '../../../shared/client/consequences/facts.ts';
 import { resuming } from '../../../shared/client/deploy/apply/resume.ts';
 import { volumeTitle } from '../../../shared/model/data/volume-titles.ts';
 
-/** Between two lines about the same step, where lines are not redrawn. */
-const LINE_MS = 10_000;
 /** How long a node may take to report a volume, also to a new leader. */
 const REPORT_MS = 30_000;
 const WIDTH_DEFAULT = 80;
@@ -45,13 +44,16 @@ export class VolumeWatch {
   readonly #terminal: Terminal;
   readonly #isQuiet: boolean;
   readonly #deadlineMs: number;
-  /** By volume: the step of the last line, and when that was written. */
-  readonly #shown = new Map<string, { readonly step: string; readonly atMs: number }>();
+  /** Repeats the progress where lines are not redrawn. */
+  readonly #log: BriefTerminal;
+  /** By volume: the step of the last line. */
+  readonly #shown = new Map<string, string>();
   #drawn = 0;
 
   constructor(cluster: Cluster, terminal: Terminal, { timeoutMs, quiet }: WaitFlags) {
     this.#cluster = cluster;
     this.#terminal = terminal;
+    this.#log = new BriefTerminal(terminal);
     this.#isQuiet = quiet;
     this.#deadlineMs = timeoutMs > 0 ? cluster.clock.nowMs() + timeoutMs : Infinity;
   }
@@ -98,11 +100,16 @@ export class VolumeWatch {
     isPending: (volume: NamedVolume) => boolean,
   ): Promise<readonly NamedVolume[]> {
     let volumes: readonly NamedVolume[] = [];
+    let isOver = false;
     await this.until(async () => {
       const all = await this.#cluster.volumes.ListNamedVolumes({});
       volumes = all.volumes.filter(matches);
-      if (!this.#isQuiet) this.#show(volumes.filter(isPending));
+      // An answer may come after a timeout.
+      if (!this.#isQuiet && !isOver) this.#show(volumes.filter(isPending));
       return !volumes.some(isPending);
+    }).finally(() => {
+      isOver = true;
+      this.#log.endStatus();
     });
     return volumes;
   }
@@ -205,15 +212,12 @@ export class VolumeWatch {
       this.#drawn = lines.length;
       return;
     }
-    const atMs = this.#cluster.clock.nowMs();
     for (const volume of volumes) {
       const step = lineOf({ ...volume, progress: undefined });
-      const last = this.#shown.get(volume.id);
-      if (last?.step === step && (volume.progress === undefined || atMs - last.atMs < LINE_MS))
-        continue;
-      this.#shown.set(volume.id, { step, atMs });
-      terminal.err(`${lineOf(volume)}\n`);
+      if (this.#shown.get(volume.id) !== step) this.#log.err(`${lineOf(volume)}\n`);
+      this.#shown.set(volume.id, step);
     }
+    this.#log.status(volumes.map(lineOf).join('; '));
   }
 }
 

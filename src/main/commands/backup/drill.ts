@@ -7,6 +7,8 @@ import { tookText } from '../../../shared/model/backups/drills.ts';
 import { volumeTitle, withAllTitles } from '../../../shared/model/data/volume-titles.ts';
 import { Code, hasCode } from '../../../shared/rpc/errors.ts';
 import { volumeArgument } from '../../cli/backup/lookup.ts';
+import { showProgress } from '../../cli/backup/progress.ts';
+import { BriefTerminal } from '../../cli/brief-terminal.ts';
 import { ClientCommand } from '../../cli/base-commands/client-command.ts';
 import { CommandError } from '../../cli/command-error.ts';
 import { withCluster } from '../../cli/connection.ts';
@@ -61,9 +63,14 @@ export class BackupDrillCommand extends ClientCommand {
     const [recordId, name] = [volume.id, volumeTitle(volume)];
     const all = await listVolumes(cluster);
     let cause = 'the manager sent no result';
+    const terminal = new BriefTerminal(this.terminal, cluster.clock);
+    const ids = all.flatMap(({ id, record }) => (record?.stack === volume.record?.stack ? id : []));
+    let step = `Drilling ${name}`;
+    using _ = showProgress(cluster, terminal, ids, () => step);
     try {
       for await (const { text, proof } of cluster.backups.Drill({ recordId, nodeId })) {
-        if (proof === undefined) this.terminal.err(`${singleLine(withAllTitles(text, all))}\n`);
+        step = singleLine(withAllTitles(text, all));
+        if (proof === undefined) terminal.err(`${step}\n`);
         else if (format === 'json') return JSON.stringify(proofJson(proof));
         else
           return `Backup ${proof.backupId} of volume ${name} was restored and passed its check in ${tookText(proof)}.`;

@@ -8,6 +8,7 @@ import { NodeStatusState } from '../../../shared/wire/gen/types.ts';
 import type { VolumeProgress } from '../../../shared/wire/gen/volume_jobs.ts';
 import {
   VolumeMode,
+  type VolumePlace,
   type VolumeRecord,
   VolumeRecordState,
 } from '../../../shared/wire/gen/volume_records.ts';
@@ -23,6 +24,7 @@ import {
   backupHealthOf,
   lastPointOf,
   backupStateOf,
+  backupStates,
   drillHealthOf,
   hookFailureOf,
   backedUpAt,
@@ -35,19 +37,29 @@ import { type ServiceMount, serviceMounts } from './mounts.ts';
 import { mountersOf } from './operations.ts';
 import { haltProgressOf } from './moves/stack-halt.ts';
 import { policyModeOf, settingsOf, volumePolicies, volumeRecords } from './stored.ts';
+import { backupJobId } from '../../../shared/model/backups/backups.ts';
 import { isInFailedPool } from './failed-pool.ts';
 import { anonymousMounts } from './node-data/kept-volumes.ts';
 
 type SizeOf = (nodeId: string, name: string) => VolumeSize | undefined;
 
-/** From the node that does the work: the sender, or else the target. */
-export function progressOf(
+/** Each volume's own bytes, from the node that does the work. A node of version 0.8 reports only their sum. */
+export function progressIn(
+  view: View,
   reports: JobReports,
-  { record }: NamedVolume,
-): VolumeProgress | undefined {
-  const operation = record?.operation;
-  const place = operation?.source ?? operation?.target;
-  return operation && reports.statusOf(place?.nodeId ?? '', stepJobId(operation))?.progress;
+): (volume: NamedVolume) => VolumeProgress | undefined {
+  const drills = backupStates.all(view).flatMap(({ value }) => value.drill?.scratch ?? []);
+  const of = (place: VolumePlace | undefined, jobId: string): VolumeProgress | undefined =>
+    reports.statusOf(place?.nodeId ?? '', jobId)?.progress;
+  return ({ id, record }) => {
+    const operation = record?.operation;
+    const drill = drills.find(({ snapshots }) => snapshots.some((each) => each.recordId === id));
+    const job = operation
+      ? of(operation.source ?? operation.target, stepJobId(operation))
+      : (of(record?.home, backupJobId(id)) ?? (drill && of(drill.place, drill.id)));
+    if (job === undefined || Object.keys(job.volumes).length === 0) return job;
+    return { ...job, bytes: 0, totalBytes: 0, ...job.volumes[id], volumes: {} };
+  };
 }
 
 function statusOf(view: View, record: VolumeRecord, nodes: readonly Node[]): NamedVolumeStatus {

@@ -140,3 +140,6 @@ export const DEFAULT_DRILL_TIMEOUT_MS = 600_000;
 /** Part of a backup's error, in which a restore looks for it. */
 export const incompleteBackupText = (id: string): string =>
   `backup ${id} is incomplete and could not be removed`;
+
+/** The ID under which a node reports the progress of a volume's backup, among its jobs. */
+export const backupJobId = (recordId: string): string => `backup-${recordId}`;

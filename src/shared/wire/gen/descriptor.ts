@@ -4077,6 +4077,11 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['total_bytes', 'totalBytes', 3, 'uint64', 'optional'],
     ['last_pass', 'lastPass', 4, 'google.protobuf.Duration', 'optional'],
     ['awaited_tasks', 'awaitedTasks', 5, 'string', 'repeated'],
+    ['volumes', 'volumes', 6, 'map<string,skein.v1.VolumeBytes>', 'map'],
+  ],
+  'skein.v1.VolumeBytes': [
+    ['bytes', 'bytes', 1, 'uint64', 'optional'],
+    ['total_bytes', 'totalBytes', 2, 'uint64', 'optional'],
   ],
   'skein.v1.VolumeJobStatus': [
     ['id', 'id', 1, 'string', 'optional'],

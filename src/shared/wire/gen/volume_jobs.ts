@@ -2,8 +2,10 @@
 import {
   decodeWith,
   EMPTY_BYTES,
+  ENTRY,
   encodeWith,
   plainTime,
+  setEntry,
   type HostTime,
   type Init,
   type Codec,
@@ -1094,9 +1096,10 @@ export type VolumeProgress = {
   readonly totalBytes: number;
   readonly lastPass: Duration | undefined;
   readonly awaitedTasks: readonly string[];
+  readonly volumes: Readonly<Record<string, VolumeBytes>>;
 };
 
-const KNOWN_VolumeProgress: ReadonlySet<number> = new Set([1, 2, 3, 4, 5]);
+const KNOWN_VolumeProgress: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6]);
 export const VolumeProgress: Codec<VolumeProgress> = {
   name: 'skein.v1.VolumeProgress',
   create(init: Init<VolumeProgress> = {}): VolumeProgress {
@@ -1106,12 +1109,26 @@ export const VolumeProgress: Codec<VolumeProgress> = {
       totalBytes: init.totalBytes ?? 0,
       lastPass: init.lastPass === undefined ? undefined : Duration.create(init.lastPass),
       awaitedTasks: [...(init.awaitedTasks ?? [])],
+      volumes: Object.fromEntries(
+        Object.entries(init.volumes ?? {}).map(([k, v]) => [k, VolumeBytes.create(v)]),
+      ),
     };
   },
   encode: (message) => encodeWith(VolumeProgress.write, message),
   decode: (bytes) => decodeWith('skein.v1.VolumeProgress', VolumeProgress.read, bytes),
   write(w: Writer, m: VolumeProgress): void {
     let mark = 0;
+    for (const [k, v] of Object.entries(m.volumes)) {
+      const entry = w.length;
+      const inner = w.length;
+      VolumeBytes.write(w, v);
+      w.close(inner);
+      w.varint(18);
+      w.string(k);
+      w.varint(10);
+      w.close(entry);
+      w.varint(50);
+    }
     for (let i = m.awaitedTasks.length - 1; i >= 0; i -= 1) {
       w.string(m.awaitedTasks[i]!);
       w.varint(42);
@@ -1142,6 +1159,7 @@ export const VolumeProgress: Codec<VolumeProgress> = {
     let _totalBytes: number = 0;
     let _lastPass: Duration | undefined;
     const _awaitedTasks: string[] = [];
+    const _volumes: Record<string, VolumeBytes> = {};
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -1161,6 +1179,23 @@ export const VolumeProgress: Codec<VolumeProgress> = {
         case 42:
           _awaitedTasks.push(r.string());
           break;
+        case 50: {
+          inner = r.nested(end);
+          let k = '';
+          let v: VolumeBytes = VolumeBytes.create();
+          while (r.position < inner) {
+            const t = r.tag();
+            if (t === 10) k = r.string();
+            else if (t === 18) {
+              const e = r.nested(inner);
+              v = VolumeBytes.read(r, e);
+              r.leave(e);
+            } else r.skip(t, ENTRY);
+          }
+          r.leave(inner);
+          setEntry(_volumes, k, v);
+          break;
+        }
         default:
           r.skip(tag, KNOWN_VolumeProgress);
       }
@@ -1171,6 +1206,56 @@ export const VolumeProgress: Codec<VolumeProgress> = {
       totalBytes: _totalBytes,
       lastPass: _lastPass,
       awaitedTasks: _awaitedTasks,
+      volumes: _volumes,
+    };
+  },
+};
+
+export type VolumeBytes = {
+  readonly bytes: number;
+  readonly totalBytes: number;
+};
+
+const KNOWN_VolumeBytes: ReadonlySet<number> = new Set([1, 2]);
+export const VolumeBytes: Codec<VolumeBytes> = {
+  name: 'skein.v1.VolumeBytes',
+  create(init: Init<VolumeBytes> = {}): VolumeBytes {
+    return {
+      bytes: init.bytes ?? 0,
+      totalBytes: init.totalBytes ?? 0,
+    };
+  },
+  encode: (message) => encodeWith(VolumeBytes.write, message),
+  decode: (bytes) => decodeWith('skein.v1.VolumeBytes', VolumeBytes.read, bytes),
+  write(w: Writer, m: VolumeBytes): void {
+    if (m.totalBytes !== 0) {
+      w.varint(m.totalBytes);
+      w.varint(16);
+    }
+    if (m.bytes !== 0) {
+      w.varint(m.bytes);
+      w.varint(8);
+    }
+  },
+  read(r: Reader, end: number): VolumeBytes {
+    let _bytes: number = 0;
+    let _totalBytes: number = 0;
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 8:
+          _bytes = r.varint();
+          break;
+        case 16:
+          _totalBytes = r.varint();
+          break;
+        default:
+          r.skip(tag, KNOWN_VolumeBytes);
+      }
+    }
+    return {
+      bytes: _bytes,
+      totalBytes: _totalBytes,
     };
   },
 };

@@ -73,8 +73,9 @@ function unlessUnreachable(error: unknown): undefined {
 }
 
 function whyBusy(volume: NamedVolume): Why {
-  const { record } = volume;
-  if (record?.operation !== undefined) return `${volumeTitle(volume)}: ${operationText(record)}`;
+  const { record, progress } = volume;
+  if (record?.operation !== undefined)
+    return `${volumeTitle(volume)}: ${operationText(record, progress)}`;
   return record?.trial && `${volumeTitle(volume)}: waiting for its tasks to start`;
 }
 
