@@ -26,7 +26,7 @@ import { VolumeSettings } from '../../../src/shared/wire/gen/volume_records.ts';
 const db = { image: 'db:1', volumes: ['data:/data'] };
 const WAY_BACK = /skein backup restore shop --id monday && skein stack rollback shop 1$/;
 const REFERRAL =
-  /ran is monday of [^.]*\. If the data is damaged, "skein stack rollback --dry-run shop 1" shows the way back$/;
+  /ran is monday of [^.]*\. If the data is damaged, "skein stack rollback --dry-run shop 1" shows the way back(?: to release 1, which ran then)?$/;
 
 const migrated = (tag: string): object => ({
   db,
@@ -114,7 +114,10 @@ test('[CHG55] a script gets no commands whose rollback would be refused', async 
     assert.equal(await shop.deploy({ ...migrated(tag), ...closed }), 'ok');
   const [refused, referred] = [await dryRun(shop, 1), await dryRun(shop, 3)];
   assert.match(refused, /Error: cannot print the way back.*\n {2}route shop.test loses its allow/);
-  assert.match(referred, /"skein stack rollback --dry-run shop 1" shows the way back$/);
+  assert.match(
+    referred,
+    /"skein stack rollback --dry-run shop 1" shows the way back to release 1, which ran then$/,
+  );
   assert.doesNotMatch(refused + referred, /service stop/);
   assert.match(await dryRun(shop, 1, true), /monday && skein stack rollback shop 1 --yes$/);
 });

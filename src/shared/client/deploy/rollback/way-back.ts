@@ -40,7 +40,9 @@ const referralText = (stack: string, ...release: readonly number[]): string =>
 
 /** A dry run that names a release which is gone is refused without advice. */
 const referral: Advice = (stack, { release, isKept }) =>
-  isKept ? referralText(stack, release) : referralText(stack);
+  isKept
+    ? `${referralText(stack, release)} to release ${release}, which ran then`
+    : referralText(stack);
 
 function steps(stack: string, way: WayBack, rollbackFlags: readonly string[] = []): string {
   const { jobReleases, pointId, release } = way;
