@@ -9,6 +9,7 @@ import { VolumeMode, VolumeRecordState } from '../../../shared/wire/gen/volume_r
 import { type NamedVolume, NamedVolumeStatus } from '../../../shared/wire/gen/volumes.ts';
 import { combined, CommandError } from '../command-error.ts';
 import { VolumeWatch, type WaitFlags } from './follow.ts';
+import { lostStandbyWarnings } from './lost-standbys.ts';
 import { warningsOf } from '../present/plan.ts';
 import type { Terminal } from '../terminal/terminal.ts';
 import { drainRecords } from '../dns/wait.ts';
@@ -121,6 +122,7 @@ export async function drain(
   failures.push(
     ...(await drainRecords(cluster, nodeId, { terminal, quiet: options.quiet }, watch)),
   );
+  terminal.err(warningsOf(lostStandbyWarnings(listed, await allVolumes(cluster), nodeId)));
   // Previews are last, so that they use up no time that anything else needs (PRV22).
   if (!force) await awaitReplacements(cluster, watch, ofPreviews).catch(unlessTimedOut);
   terminal.err(warningsOf(ofPreviews.warnings.map((note) => ({ note }))));
