@@ -123,7 +123,9 @@ for (const variant of VARIANTS) {
         const lines = output
           .trimEnd()
           .split('\n')
-          .filter((line) => !isOrderLine(line.trim()) && !/^\[\d+s] /.test(line));
+          .filter(
+            (line) => !isOrderLine(line.trim()) && !/^\[\d+s] |^Note: nothing is undone/.test(line),
+          );
         assert.ok(lines.length <= (code === 0 ? 15 : 30), output);
         assert.match(lines.at(-1) ?? '', ends);
         assert.match(output, says);

@@ -146,7 +146,9 @@ test('an application of the last release is upgraded and deployed', { skip }, as
         const lines = output
           .trimEnd()
           .split('\n')
-          .filter((line) => !isOrderLine(line.trim()) && !/^\[\d+s] /.test(line));
+          .filter(
+            (line) => !isOrderLine(line.trim()) && !/^\[\d+s] |^Note: nothing is undone/.test(line),
+          );
         assert.ok(lines.length <= maxLines, output);
       },
     );
