@@ -82,6 +82,26 @@ describe("a volume's settings that the files drop", () => {
     assert.equal(settings(), undefined);
   });
 
+  test('[VAPI88] the loss of a schedule is dangerous, for a volume and for the stack', async () => {
+    await addRecord();
+    const [onRequest, daily] = [
+      { backup: { to: 'vault' } },
+      { backup: { to: 'vault', schedule: '0 3 * * *' } },
+    ];
+    await deploy(file(daily));
+    for (const next of [file(onRequest), file(undefined, onRequest)])
+      await assert.rejects(deploy(next), /dangerous/);
+    await deploy(file(undefined, daily));
+    await deploy(file(onRequest, daily));
+    assert.equal(settings()?.backup?.schedule, daily.backup.schedule);
+    await deploy(file(undefined, daily));
+    await assert.rejects(deploy(file(undefined, onRequest)), /dangerous/);
+    assert.match(
+      await deploy(file(undefined, onRequest), '--yes'),
+      /stack shop gets no more automatic backups/,
+    );
+  });
+
   test('[VAPI87] what a command has set or changed stays, with a note', async () => {
     await deploy(file({ mode: 'pinned', copies: 1, max_pause: '1m' }));
     await run('volume:update', ['--mode=follow', '--copies=2', '--backup-to=vault', NAME]);
@@ -117,11 +137,12 @@ describe("a volume's settings that the files drop", () => {
   });
 
   const rivals = (...nodeIds: string[]) => {
-    const holders = () => nodeIds.map((nodeId) => ({ nodeId, isLocal: true }));
+    const holders = () =>
+      nodeIds.map((nodeId) => ({ nodeId, isLocal: true, isEmpty: true as const }));
     return socket.store.view((view) => planDroppedMode(view, { holders }, NAME).rivalHostnames);
   };
 
-  test('[VAPI88] dropping per-node names the nodes with content, and is refused for several writers', async () => {
+  test('[VAPI88] dropping per-node names the nodes that have the volume, whatever its last size, and is refused for several writers', async () => {
     await deploy(file({ mode: 'per-node' }));
     assert.deepEqual([rivals('node1'), rivals('node1', 'node2')], [[], ['m1', 'w1']]);
     const db = { ...DB, deploy: { replicas: 2 } };

@@ -34,7 +34,7 @@ function newlyWritten(view: View, spec: ServiceSpec): readonly Unrecorded[] {
 }
 
 /** The nodes on which the service may run, and would find files in a plain volume of this name. */
-export function nodesWithFiles(
+function nodesWithFiles(
   view: View,
   inventory: VolumeInventory,
   spec: ServiceSpec,

@@ -11,8 +11,8 @@ import { VolumeMode, type VolumePolicy } from '../../../../shared/wire/gen/volum
 import type { SetVolumeModeResponse } from '../../../../shared/wire/gen/volumes.ts';
 import type { Transaction } from '../../../cluster/store/transaction.ts';
 import type { View } from '../../../cluster/store/view.ts';
-import { nodesWithFiles } from '../ambiguous.ts';
 import type { VolumeInventory } from '../inventory.ts';
+import { nodesOfMachine } from '../machines.ts';
 import { serviceMounts } from '../mounts.ts';
 import { countMachines } from '../node-data/find-sources.ts';
 import { planMode, refuseScattered, setMode } from '../operations.ts';
@@ -90,9 +90,11 @@ export function planDroppedMode(
     throw failedPrecondition(
       `cannot remove mode per-node from volume ${name}: service ${scaled.annotations.name} has several replicas. Scale it down to one first, or set "mode: follow"`,
     );
-  const nodes = [
-    ...new Set(writers.flatMap((spec) => nodesWithFiles(view, inventory, spec, name))),
-  ];
+  // A volume that was empty when its node last measured it may have been written since.
+  const holders = writers.length === 0 ? [] : inventory.holders(name);
+  const nodes = holders.flatMap(({ nodeId, isLocal }) =>
+    isLocal ? nodesOfMachine(view, nodeId) : [],
+  );
   const rivals = countMachines(nodes) > 1 ? nodes.map((node) => placeOf(node).hostname) : [];
   return { changed: previous !== UNSET, previous, rivalHostnames: rivals.toSorted() };
 }

@@ -1,5 +1,5 @@
 /** Plans the settings that a volume has of its own although the files lack them: they go, or stay with a note (VAPI86 to VAPI88). */
-import { inherits, withInherited } from '../../../model/data/stack-policy.ts';
+import { inherits, isStackPolicyName, withInherited } from '../../../model/data/stack-policy.ts';
 import { localVolumesOf, modeName, SETTINGS_PARTS } from '../../../model/data/volumes.ts';
 import type { VolumeProtection } from '../../../stack/volume-settings.ts';
 import { VolumeMode, VolumeSettings } from '../../../wire/gen/volume_records.ts';
@@ -34,7 +34,7 @@ function* dangersOf(draft: Draft, { name, settings, parts }: VolumeProtection): 
   const check = draft.current.volumeModes.get(name);
   if (check !== undefined && 'changed' in check && check.rivalHostnames?.length) {
     const text =
-      `volume ${name} has content on nodes ${check.rivalHostnames.join(', ')}, and without mode per-node only the one in use counts. ` +
+      `volume ${name} exists on nodes ${check.rivalHostnames.join(', ')}, and without mode per-node only the copy in use counts. ` +
       'To choose another, first deploy the placement constraint node.hostname == NODE, and then remove the mode';
     yield warning('left-behind', '', name, text);
   }
@@ -48,6 +48,24 @@ function* dangersOf(draft: Draft, { name, settings, parts }: VolumeProtection): 
   if (lost.length === 0) return;
   const text = `volume ${name} ${lost.join(' and ')}, because the files no longer set them`;
   yield warning('unprotected-data', '', name, text);
+}
+
+/** Without a schedule, backups are made only on request. */
+function* endedSchedules(draft: Draft): Iterable<Finding> {
+  const { desired, current, steps } = draft;
+  for (const step of steps) {
+    if (step.op !== 'set-volume-settings' || !step.parts.includes('backup')) continue;
+    const { name, settings } = step;
+    const isStack = isStackPolicyName(name);
+    const inUse = current.volumes?.find((each) => [each.name, each.record?.source].includes(name));
+    const before = isStack
+      ? current.stackPolicy?.settings
+      : (inUse?.settings ?? ownSettingsOf(draft, name));
+    if (!before?.backup?.schedule || settings.backup?.schedule !== '') continue;
+    const subject = isStack ? `stack ${desired.owner.value}` : `volume ${name}`;
+    const text = `${subject} gets no more automatic backups, because the files no longer have their schedule`;
+    yield warning('unprotected-data', '', name, text);
+  }
 }
 
 function noteKept({ desired, current, notes }: Draft): void {
@@ -86,5 +104,5 @@ export function planOwnSettings(draft: Draft): readonly Finding[] {
   );
   for (const each of dropped.filter(({ parts }) => parts.length > 0))
     steps.push({ op: 'set-volume-settings', ...each, stack: desired.owner.value, drops: true });
-  return dropped.flatMap((each) => [...dangersOf(draft, each)]);
+  return [...dropped.flatMap((each) => [...dangersOf(draft, each)]), ...endedSchedules(draft)];
 }
