@@ -9,12 +9,12 @@
  * entry is updated when it reaches the top.
  */
 import assert from 'node:assert/strict';
-import type { NodeFacts } from '../../src/shared/lanes/placement.ts';
+import type { NodeFacts } from '../../src/shared/model/placement/profile.ts';
 import {
   compileProfile,
   type CompiledProfile,
 } from '../../src/workers/placement/core/compiled-profile.ts';
-import { PASSES, verdict } from '../../src/workers/placement/core/filters.ts';
+import { PASSES, verdict } from '../../src/shared/model/placement/filters.ts';
 import { roomOf } from '../../src/workers/placement/core/room.ts';
 import type { Change, PlacementAlgorithm } from './algorithm.ts';
 

@@ -3,7 +3,7 @@
  * scheduler benchmark. In the harder ones filters reject nodes, nodes differ, or the cluster
  * changes.
  */
-import type { NodeFacts, Profile } from '../../src/shared/lanes/placement.ts';
+import type { NodeFacts, Profile } from '../../src/shared/model/placement/profile.ts';
 import { nodeFacts, profile } from '../../src/workers/placement/core/testing/fixtures.ts';
 
 /** Whether each task is its own service (`alone`), or the tasks belong to a few services. */

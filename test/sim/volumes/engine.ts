@@ -66,6 +66,7 @@ export class SimulatedEngine {
   memoryBytes: number | undefined;
   /** The same with more than memory. */
   resources: Resources | undefined;
+  platform: NodeDescription['platform'];
   /** If set, the error with which it rejects every task. */
   rejection = '';
   /** The same for one task. */
@@ -171,6 +172,7 @@ export class SimulatedEngine {
     const plugins = this.isSkein ? [{ type: FACTS.runtime, name: 'docker' }] : [];
     const sound = NodeDescription.create({
       hostname: this.id,
+      platform: this.platform,
       resources:
         this.memoryBytes === undefined ? this.resources : { memoryBytes: this.memoryBytes },
       engine: {

@@ -1,6 +1,6 @@
 /**
  * Why the scheduler finds no node for a task. Its error only counts nodes, in SwarmKit's words; this adds the names
- * of the constraint, the nodes or the driver, from the task's spec and the current nodes.
+ * of the constraint, the nodes or the driver, by asking its filters about the current nodes.
  */
 import { type Plugin, RUNTIME_NONE } from '../../model/nodes/plugins.ts';
 import {
@@ -8,10 +8,9 @@ import {
   constraintSubject,
   matchesConstraints,
   NODE_LABEL_PREFIX,
-  parseConstraints,
 } from '../../model/placement/constraints.ts';
 import { LABELS } from '../../model/labels/table.ts';
-import { FREE_SPACE_ADVICE, hasFullDisk } from '../../model/nodes/disk-space.ts';
+import { FREE_SPACE_ADVICE } from '../../model/nodes/disk-space.ts';
 import { engineOutageOf } from '../../model/nodes/engine-outage.ts';
 import { ARCHIVES_CONSTRAINT } from '../../model/data/sent-archives.ts';
 import { HOST_ACCESS_CONSTRAINT } from '../../model/tasks/host-access.ts';
@@ -30,6 +29,9 @@ import {
 } from './diagnosis.ts';
 import { FACTS, hasFact } from '../../model/nodes/facts.ts';
 import { taskCause } from '../../model/tasks/task-cause.ts';
+import { nodeFacts, profileOf } from '../../model/placement/facts.ts';
+import { type FilterName, requirementsOf } from '../../model/placement/filters.ts';
+import { Host } from '../../model/placement/host.ts';
 
 export type PlacementCause = {
   readonly code: DiagnosisCode;
@@ -42,21 +44,26 @@ export type PlacementCause = {
 export function placementCause(task: Task, nodes: readonly Node[]): PlacementCause {
   // A task of a global service has its node from the start.
   const candidates = task.nodeId === '' ? nodes : nodes.filter(({ id }) => id === task.nodeId);
-  const parsed = parseConstraints(writtenConstraints(task));
-  const constraints = parsed.ok ? parsed.constraints : [];
-  const matching = candidates.filter((node) => satisfies(node, constraints));
+  const needs = requirementsOf({ ...profileOf(task), constraints: writtenConstraints(task) });
+  const refusals = new Map(
+    candidates.map((node) => [node, new Host(nodeFacts(node)).refusals(needs)]),
+  );
+  const passing = (some: readonly Node[], ...filters: FilterName[]): readonly Node[] =>
+    some.filter((node) => !refusals.get(node)?.some((name) => filters.includes(name)));
+  const matching = passing(candidates, 'constraint');
   if (candidates.length === 0) return schedulerCause(task);
-  if (matching.length === 0) return unmetConstraints(task, constraints, candidates);
+  if (matching.length === 0) return unmetConstraints(task, needs.constraints, candidates);
   const workers = matching.filter(hasExecutor);
-  const usable = workers.filter((node) => outageOf(node) === undefined);
+  const usable = passing(workers, 'ready', 'engine');
   // The error names the node. Whoever drained it has left the volume there, as for a reboot.
   const isDrained = workers.length === 1 && workers.every((node) => outageOf(node) === 'drained');
   if (isDrained && taskCause(task.status) === 'volume-wait')
     return { code: 'node-drained', detail: '', command: skeinCommand('node', 'ls') };
+  const isFull = passing(usable, 'disk').length === 0;
   const cause =
     usable.length === 0
       ? unavailable(workers, nodes)
-      : (missingPlugin(task, usable) ?? fullDisks(usable));
+      : (missingPlugin(task, usable) ?? (isFull ? fullDisks(usable) : undefined));
   return cause ?? schedulerCause(task, workers.length === 0 ? matching : []);
 }
 
@@ -173,8 +180,7 @@ function referenceTo(node: Node, all: readonly Node[]): string {
   return isUnique && !name.startsWith('-') ? name : node.id;
 }
 
-function fullDisks(nodes: readonly Node[]): PlacementCause | undefined {
-  if (!nodes.every((node) => hasFullDisk(pluginsOf(node)))) return undefined;
+function fullDisks(nodes: readonly Node[]): PlacementCause {
   const detail = `on ${nodeNames(nodes)}, ${FREE_SPACE_ADVICE}`;
   return { code: 'no-suitable-node', detail, command: skeinCommand('top', '--nodes') };
 }

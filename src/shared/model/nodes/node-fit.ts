@@ -1,4 +1,4 @@
-/** Whether a node has the runtime and the platform that a task asks for. The scheduler and rebalancing share these rules. */
+/** Whether a node has the runtime and the platform that a task asks for. */
 import { FACTS } from './facts.ts';
 import { type Plugin, RUNTIME_DEFAULT, RUNTIME_NONE } from './plugins.ts';
 

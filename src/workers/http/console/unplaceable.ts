@@ -1,10 +1,13 @@
-/** Finds the services of a plan that none of the current nodes can run, by the rules that explain a pending task. */
+/** Finds the services of a plan that none of the current nodes can run, by the scheduler's filters. */
 import { decodeSpec, type Plan } from '../../../shared/client/deploy/steps.ts';
 import { placementCause } from '../../../shared/client/diagnosis/diagnose-placement.ts';
 import { networkDriver } from '../../../shared/model/networks/networks.ts';
 import { AMOUNTS, amountText, reserved } from '../../../shared/model/placement/reserved.ts';
 import { Network, type Node, Task } from '../../../shared/wire/gen/objects.ts';
 import { NetworkSpec, ServiceSpec } from '../../../shared/wire/gen/specs.ts';
+import { nodeFacts, profileOf } from '../../../shared/model/placement/facts.ts';
+import { explanation, FILTERS, requirementsOf } from '../../../shared/model/placement/filters.ts';
+import { Host } from '../../../shared/model/placement/host.ts';
 
 /** As it will be once it is allocated. */
 const newNetwork = (id: string, spec: NetworkSpec): Network =>
@@ -26,6 +29,10 @@ function obstacleOf(
       network: networks.find(({ id }) => id === target),
     })),
   });
+  const needs = requirementsOf(profileOf(task));
+  const refusals = nodes.map((node) => new Host(nodeFacts(node)).refusals(needs)[0]);
+  if (refusals.includes(undefined)) return undefined;
+  const counts = FILTERS.map(({ name }) => refusals.filter((each) => each === name).length);
   const excess = AMOUNTS.find((amount) =>
     nodes.every(
       (node) => reserved(spec, amount) > (node.description?.resources?.[amount] ?? Infinity),
@@ -33,7 +40,9 @@ function obstacleOf(
   );
   return (
     placementCause(task, nodes).detail ||
-    (excess && `it reserves ${amountText(excess, reserved(spec, excess))}, more than any node has`)
+    (excess &&
+      `it reserves ${amountText(excess, reserved(spec, excess))}, more than any node has`) ||
+    explanation(counts, needs)
   );
 }
 

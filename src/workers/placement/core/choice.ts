@@ -5,7 +5,7 @@
  */
 import { grownInt32, valueAt } from '../../../shared/kit/columns.ts';
 import type { CompiledProfile } from './compiled-profile.ts';
-import { hasLeft } from './filters.ts';
+import { hasLeft } from '../../../shared/model/placement/filters.ts';
 import type { Filing } from './ladder.ts';
 import type { NodeTable } from './node-table.ts';
 import { evenRank } from './order.ts';

@@ -2,14 +2,11 @@
  * Precomputes what the scheduler needs from a profile (a task spec's filters and preferences):
  * parsed constraints, summed resource requests and cache keys.
  */
-import type { GenericRequest, Platform, Profile } from '../../../shared/lanes/placement.ts';
-import type { NetworkLimit } from '../../../shared/model/placement/network-limits.ts';
-import type { Plugin } from '../../../shared/model/nodes/plugins.ts';
-import { parseConstraints, type Constraint } from '../../../shared/model/placement/constraints.ts';
-import type { HostNeeds } from '../../../shared/model/placement/host-needs.ts';
+import type { Profile } from '../../../shared/model/placement/profile.ts';
 import { architectureName } from '../../../shared/model/nodes/node-fit.ts';
 import { type Preference, preferenceOf } from '../../../shared/model/placement/preferences.ts';
 import { roomsFor, type RoomMask } from './room.ts';
+import { type Requirements, requirementsOf } from '../../../shared/model/placement/filters.ts';
 
 /**
  * A spread or affinity preference. Each one divides the nodes into groups (branches), and so forms
@@ -17,16 +14,7 @@ import { roomsFor, type RoomMask } from './room.ts';
  */
 export type Level = Exclude<Preference, { readonly by: 'pack' }>;
 
-export type CompiledProfile = {
-  readonly constraints: readonly Constraint[];
-  readonly platforms: readonly Platform[];
-  readonly plugins: readonly Plugin[];
-  readonly runtime: string;
-  readonly homes: readonly string[] | undefined;
-  readonly dataNode?: string | undefined;
-  readonly outlastsDrain?: true;
-  readonly networkLimits?: readonly NetworkLimit[];
-  readonly host?: HostNeeds | undefined;
+export type CompiledProfile = Requirements & {
   /** The spread and affinity preferences, outermost first. */
   readonly levels: readonly Level[];
   /** Whether the `pack` preference applies, which puts tasks on as few nodes as possible. */
@@ -37,15 +25,9 @@ export type CompiledProfile = {
    */
   readonly isEven: boolean;
   readonly prefersNothing: boolean;
-  readonly nanoCpus: number;
-  readonly memoryBytes: number;
-  readonly generic: readonly GenericRequest[];
   readonly rooms: RoomMask;
-  readonly hostPorts: readonly number[];
   /** Whether a task needs generic resources or host ports. */
   readonly takesMore: boolean;
-  /** The maximum replicas per node; Infinity for no limit. */
-  readonly replicasMax: number;
   /**
    * The cache key for the set of eligible nodes (`Pool`). It is equal for task specs with the same
    * node filters and preferences.
@@ -69,8 +51,7 @@ export type CompiledProfile = {
 };
 
 export function compileProfile(profile: Profile): CompiledProfile {
-  const parsed = parseConstraints(profile.constraints);
-  const constraints = parsed.ok ? parsed.constraints : [];
+  const { constraints, generic, replicasMax } = requirementsOf(profile);
   const platforms = profile.platforms.map(({ os, architecture }) => ({
     os,
     architecture: architectureName(architecture),
@@ -79,7 +60,6 @@ export function compileProfile(profile: Profile): CompiledProfile {
   const levels = preferences.filter((preference) => preference.by !== 'pack');
   const isPacked = levels.length < preferences.length;
   const { plugins, runtime, homes, host, networkLimits = [], nanoCpus, memoryBytes } = profile;
-  const generic = summed(profile.generic);
   const hostPorts = [...new Set(profile.hostPorts)];
   const ofFacts = [
     constraints,
@@ -113,7 +93,7 @@ export function compileProfile(profile: Profile): CompiledProfile {
     rooms: roomsFor(nanoCpus, memoryBytes),
     hostPorts,
     takesMore: generic.length > 0 || hostPorts.length > 0,
-    replicasMax: profile.replicasMax === 0 ? Infinity : profile.replicasMax,
+    replicasMax,
     poolKey: JSON.stringify([ofFacts, preferences]),
     narrowKey: JSON.stringify([ofFacts, preferences, ofTaking]),
     flatKey: JSON.stringify([ofFacts, []]),
@@ -121,10 +101,4 @@ export function compileProfile(profile: Profile): CompiledProfile {
     wasted: 0,
     exhaustedAt: -1,
   };
-}
-
-function summed(requests: readonly GenericRequest[]): GenericRequest[] {
-  const counts = new Map<string, number>();
-  for (const { kind, count } of requests) counts.set(kind, (counts.get(kind) ?? 0) + count);
-  return [...counts].filter(([, count]) => count > 0).map(([kind, count]) => ({ kind, count }));
 }

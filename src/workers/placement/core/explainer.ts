@@ -8,7 +8,13 @@
 import type { Explanation } from '../../../shared/lanes/placement.ts';
 import { Int32List } from '../../../shared/kit/columns.ts';
 import type { CompiledProfile } from './compiled-profile.ts';
-import { explanation, FILTERS, isHome, noSuitableNode, PASSES } from './filters.ts';
+import {
+  explanation,
+  FILTERS,
+  isHome,
+  noSuitableNode,
+  PASSES,
+} from '../../../shared/model/placement/filters.ts';
 import type { NodeTable } from './node-table.ts';
 import type { Pools } from './pools.ts';
 import type { Search } from './search.ts';

@@ -8,7 +8,7 @@ import type {
   GenericClaim,
   GenericOffer,
   GenericRequest,
-} from '../../../shared/lanes/placement.ts';
+} from '../../../shared/model/placement/profile.ts';
 
 export class GenericInventory {
   readonly #names = new Map<string, readonly string[]>();

@@ -2,7 +2,7 @@
  * Keeps the node table, the task table and the per-service task counts consistent when a task is
  * placed, is told to stop, or releases its resources.
  */
-import type { GenericClaim } from '../../../shared/lanes/placement.ts';
+import type { GenericClaim } from '../../../shared/model/placement/profile.ts';
 import type { NodeTable } from './node-table.ts';
 import type { Shapes } from './shapes.ts';
 import type { Tally } from './tally.ts';

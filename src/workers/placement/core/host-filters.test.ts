@@ -13,7 +13,7 @@ import {
 } from '../../../shared/model/images/stored-images.ts';
 import { one, readCompose, withFiles } from '../../../shared/stack/testing/compose.ts';
 import { compileProfile } from './compiled-profile.ts';
-import { explanation, PASSES, verdict } from './filters.ts';
+import { explanation, PASSES, verdict } from '../../../shared/model/placement/filters.ts';
 import { nodeFacts, profile } from './testing/fixtures.ts';
 
 function compiled(keys: string) {

@@ -4,7 +4,7 @@
  * Each change that may let a pending task fit is logged in `journal`.
  */
 import assert from 'node:assert/strict';
-import type { GenericClaim, NodeFacts } from '../../../shared/lanes/placement.ts';
+import type { GenericClaim, NodeFacts } from '../../../shared/model/placement/profile.ts';
 import { grownFloat64, grownInt32, grownUint8 } from '../../../shared/kit/columns.ts';
 import { FACTS } from '../../../shared/model/nodes/facts.ts';
 import type { CompiledProfile } from './compiled-profile.ts';

@@ -1,6 +1,6 @@
 /** The result of a search for a service's tasks: one node per task, in the order found. */
 import { Int32List } from '../../../shared/kit/columns.ts';
-import type { GenericClaim } from '../../../shared/lanes/placement.ts';
+import type { GenericClaim } from '../../../shared/model/placement/profile.ts';
 
 export class Picks {
   readonly nodes = new Int32List();

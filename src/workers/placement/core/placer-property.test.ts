@@ -10,7 +10,7 @@ import { longTest, RUNS_LONG } from '../../../../test/support/long.ts';
 import { TEST_SEED } from '../../../../test/support/seed.ts';
 import { Random } from '../../../shared/kit/random.ts';
 import type { Explanation } from '../../../shared/lanes/placement.ts';
-import { explanation, FILTERS, noSuitableNode } from './filters.ts';
+import { explanation, FILTERS, noSuitableNode } from '../../../shared/model/placement/filters.ts';
 import { Placer } from './placer.ts';
 import { nodeFacts, profile } from './testing/fixtures.ts';
 import { Oracle } from './testing/oracle.ts';

@@ -2,12 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { fc } from '../../../../test/support/fast-check.ts';
-import type {
-  Explanation,
-  GenericClaim,
-  NodeFacts,
-  Profile,
-} from '../../../shared/lanes/placement.ts';
+import type { Explanation } from '../../../shared/lanes/placement.ts';
+import type { GenericClaim, NodeFacts, Profile } from '../../../shared/model/placement/profile.ts';
 import { FACTS } from '../../../shared/model/nodes/facts.ts';
 import { Placer } from './placer.ts';
 import { nodeFacts, profile } from './testing/fixtures.ts';

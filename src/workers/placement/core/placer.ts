@@ -23,7 +23,8 @@
  * while it is *active*: meant to run, and not *leaving*. A leaving task is being replaced by
  * another task of its slot.
  *
- * Filters (`filters.ts`) decide which nodes can take a task. They count reservations, and neither
+ * Filters (`shared/model/placement/filters.ts`) decide which nodes can take a task.
+ * They count reservations, and neither
  * limits nor actual usage. Among those nodes, the service's preferences apply first. Then the best
  * node has the fewest active tasks of the service, then the fewest of all services, then the most
  * *room* (free CPU and memory, in 64 coarse steps), then the lowest number. A node on which this
@@ -50,16 +51,12 @@
  * examines every node for every task.
  */
 import assert from 'node:assert/strict';
-import type {
-  Explanation,
-  GenericClaim,
-  TaskClaims,
-  ToPlacement,
-} from '../../../shared/lanes/placement.ts';
+import type { Explanation, TaskClaims, ToPlacement } from '../../../shared/lanes/placement.ts';
+import type { GenericClaim } from '../../../shared/model/placement/profile.ts';
 import { Int32List, largest } from '../../../shared/kit/columns.ts';
 import { Explainer } from './explainer.ts';
 import { FailureLog } from './failure-log.ts';
-import { firstRefusal, PASSES, verdict } from './filters.ts';
+import { firstRefusal, PASSES, verdict } from '../../../shared/model/placement/filters.ts';
 import { Holdings } from './holdings.ts';
 import { NodeTable } from './node-table.ts';
 import { Pools } from './pools.ts';

@@ -19,7 +19,7 @@ import {
 } from '../../../shared/model/placement/constraints.ts';
 import { grownInt32, grownUint8 } from '../../../shared/kit/columns.ts';
 import type { CompiledProfile, Level } from './compiled-profile.ts';
-import { hasLeft, PASSES, UNKNOWN, verdict } from './filters.ts';
+import { hasLeft, PASSES, UNKNOWN, verdict } from '../../../shared/model/placement/filters.ts';
 import { Fork, type Branch } from './fork.ts';
 import type { Filed } from './ladder.ts';
 import { Leaf } from './leaf.ts';

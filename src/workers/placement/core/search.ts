@@ -3,11 +3,11 @@
  * instead fills each node up to the task count of the next and then continues round robin, which
  * cannot even out three or more unbalanced nodes.
  */
-import type { GenericClaim } from '../../../shared/lanes/placement.ts';
+import type { GenericClaim } from '../../../shared/model/placement/profile.ts';
 import type { CompiledProfile } from './compiled-profile.ts';
 import { Choice } from './choice.ts';
 import type { FailureLog } from './failure-log.ts';
-import { firstRefusal, hasLeft, PASSES } from './filters.ts';
+import { firstRefusal, hasLeft, PASSES } from '../../../shared/model/placement/filters.ts';
 import { Fork, type Branch } from './fork.ts';
 import { newCursor } from './ladder.ts';
 import type { NodeTable } from './node-table.ts';

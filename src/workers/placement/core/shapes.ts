@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { grownFloat64, grownInt32, largest, valueAt } from '../../../shared/kit/columns.ts';
-import type { Profile } from '../../../shared/lanes/placement.ts';
+import type { Profile } from '../../../shared/model/placement/profile.ts';
 import { compileProfile, type CompiledProfile } from './compiled-profile.ts';
 
 const NONE = -1;

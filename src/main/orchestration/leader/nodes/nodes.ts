@@ -30,7 +30,7 @@ import type {
   Enqueue,
   Write,
 } from '../../../cluster/store/controller.ts';
-import { canRunTasks } from '../placement/facts.ts';
+import { canRunTasks } from '../../../../shared/model/placement/facts.ts';
 import { describedNode, isDownForEngine, isKeptWithoutEngine } from './core/engine-status.ts';
 import { RESPONSIVE_TIME, ResponsiveTime } from './core/responsive-time.ts';
 import { Holds } from './core/holds.ts';

@@ -7,11 +7,12 @@
  */
 import { grownInt32, grownUint8, Int32List } from '../../../../shared/kit/columns.ts';
 import { Int32Queue } from '../../../../shared/kit/int32-queue.ts';
-import type { GenericClaim, ToPlacement } from '../../../../shared/lanes/placement.ts';
+import type { ToPlacement } from '../../../../shared/lanes/placement.ts';
+import type { GenericClaim } from '../../../../shared/model/placement/profile.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
 import type { TaskRow, View } from '../../../cluster/store/view.ts';
 import { PlacementColumns } from './columns.ts';
-import { claimsOf } from './facts.ts';
+import { claimsOf } from '../../../../shared/model/placement/facts.ts';
 import { FailedStarts, nodesThatFailed } from './failed-starts.ts';
 import { AS, isOnNode, meaning, type As } from './meaning.ts';
 import { PlacementNodes } from './nodes.ts';

@@ -120,6 +120,11 @@ export class NetworkUsage {
     return changed;
   }
 
+  /** False if the nodes are such that no network has a limit, wherever its tasks are. */
+  get canLimit(): boolean {
+    return this.#hasBothKinds || this.#byKind['plain-worker'].size > 0;
+  }
+
   get #hasBothKinds(): boolean {
     const engines = this.#byKind.engine.size;
     return engines > 0 && engines < this.#nodes.size;

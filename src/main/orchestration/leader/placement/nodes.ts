@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import type { ToPlacement } from '../../../../shared/lanes/placement.ts';
 import type { View } from '../../../cluster/store/view.ts';
-import { nodeFacts } from './facts.ts';
+import { nodeFacts } from '../../../../shared/model/placement/facts.ts';
 import { type Mirrored, MirroredObjects } from '../mirror/objects.ts';
 
 type KnownNode = Mirrored & {

@@ -10,9 +10,9 @@
 import type {
   Explanation,
   FromPlacement,
-  GenericClaim,
   ToPlacement,
 } from '../../../../shared/lanes/placement.ts';
+import type { GenericClaim } from '../../../../shared/model/placement/profile.ts';
 import { ASSIGNED_MESSAGE } from '../../../../shared/model/networks/allocation.ts';
 import { timestampOf } from '../../../../shared/model/time.ts';
 import { TaskState, TaskStatus } from '../../../../shared/wire/gen/types.ts';
@@ -42,7 +42,7 @@ import type { CanTake } from '../volumes/stack-pin.ts';
 import { WaitingTasks } from '../volumes/waiting-tasks.ts';
 import type { NodeReservation, TaskModel } from '../mirror/drafts.ts';
 import { PlacementDrafts } from './drafts.ts';
-import { genericResources, isOffered } from './facts.ts';
+import { genericResources, isOffered } from '../../../../shared/model/placement/facts.ts';
 import { isAvailable, isOnlyDrained } from '../../../../shared/model/nodes/node-status.ts';
 import { LeavingTasks } from './leaving-tasks.ts';
 import { isObsolete } from './meaning.ts';

@@ -5,13 +5,14 @@
  */
 import { Int32List } from '../../../../shared/kit/columns.ts';
 import { WeakCache } from '../../../../shared/kit/weak-cache.ts';
-import type { Profile, ToPlacement } from '../../../../shared/lanes/placement.ts';
+import type { ToPlacement } from '../../../../shared/lanes/placement.ts';
+import type { Profile } from '../../../../shared/model/placement/profile.ts';
 import type { TaskShared, View } from '../../../cluster/store/view.ts';
-import { hostPortsOf, profileOf } from './facts.ts';
+import { hostPortsOf, profileOf } from '../../../../shared/model/placement/facts.ts';
 import { NO_PIN, type Pin } from '../volumes/pin.ts';
 import type { TaskModel } from '../mirror/drafts.ts';
 import { Numbers } from '../mirror/numbers.ts';
-import { type NetworkRules, NO_RULES } from './task-networks.ts';
+import { limited, type NetworkRules, NO_RULES } from './task-networks.ts';
 
 type Send = (message: ToPlacement) => void;
 
@@ -285,21 +286,11 @@ export class PlacementShapes {
   }
 }
 
-function limited(profile: Profile, rules: NetworkRules): Profile {
-  if (rules === NO_RULES) return profile;
-  const avoided = rules.avoided.map((id) => `affinity=node.id!=${id}`);
-  return {
-    ...profile,
-    networkLimits: rules.limits,
-    preferences: [...avoided, ...profile.preferences],
-  };
-}
-
 /**
  * Adds what the task's volumes require to its profile. A node that has data which the task could
  * leave behind, or the files of its last run, is preferred, before the service's own preferences.
  */
-function pinned(profile: Profile, pin: Pin): Profile {
+export function pinned(profile: Profile, pin: Pin): Profile {
   const { homes, preferred, lastNode, outlastsDrain, ignoresReplicaLimit } = pin;
   const replicasMax = ignoresReplicaLimit ? 0 : profile.replicasMax;
   const nodeId = preferred ?? lastNode;

@@ -16,6 +16,7 @@ import type { TaskRow, TaskShared } from '../../../cluster/store/view.ts';
 import { RUNTIME_LABEL } from '../../../../shared/model/nodes/plugins.ts';
 import { AS, meaning } from './meaning.ts';
 import { NetworkUsage, type Use, type UsedNetwork } from './network-usage.ts';
+import type { Profile } from '../../../../shared/model/placement/profile.ts';
 
 /** What a task's networks add to its profile. */
 export type NetworkRules = {
@@ -27,6 +28,16 @@ export type NetworkRules = {
 };
 
 export const NO_RULES: NetworkRules = { key: '', limits: [], avoided: [] };
+
+export function limited(profile: Profile, rules: NetworkRules): Profile {
+  if (rules === NO_RULES) return profile;
+  const avoided = rules.avoided.map((id) => `affinity=node.id!=${id}`);
+  return {
+    ...profile,
+    networkLimits: rules.limits,
+    preferences: [...avoided, ...profile.preferences],
+  };
+}
 
 /** The most nodes that a task can avoid. Each one adds a level to its placement preferences. */
 const AVOIDED_MAX = 16;
@@ -67,6 +78,10 @@ export class TaskNetworks {
       group.rules = this.rulesFor(group.needs);
       return group.rules.key === before ? [] : [...group.taskIds];
     });
+  }
+
+  get canLimit(): boolean {
+    return this.#usage.canLimit;
   }
 
   rulesOf(row: TaskRow): NetworkRules {

@@ -6,7 +6,7 @@ import type { Node, Service } from '../../../../shared/wire/gen/objects.ts';
 import type { LeftService, RebalancePlan, TaskMove } from '../../../../shared/wire/gen/operator.ts';
 import { NodeStatusState } from '../../../../shared/wire/gen/types.ts';
 import type { Store } from '../../../cluster/store/transaction.ts';
-import type { Host } from './core/host.ts';
+import type { Host } from '../../../../shared/model/placement/host.ts';
 import { choicesOf, type PlannedMove, planMoves, type Scope } from './core/plan.ts';
 import type { Spread } from './core/spread.ts';
 import { Hosts, readService } from './read.ts';

@@ -1,26 +1,27 @@
 /** Converts stored nodes and services to the planner's types. */
-import {
-  DEFAULT_NETWORK_DRIVER,
-  isEncrypted,
-  isIngressNetwork,
-  networkDriver,
-} from '../../../../shared/model/networks/networks.ts';
 import { FACTS } from '../../../../shared/model/nodes/facts.ts';
 import { hasEnded, isDead, isWanted } from '../../../../shared/model/states.ts';
-import type { Node, Service, Task } from '../../../../shared/wire/gen/objects.ts';
+import type { Node, Service } from '../../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
 import type { TaskRow, View } from '../../../cluster/store/view.ts';
-import { hostPortsOf, nodeFacts, profileOf, requestsOf } from '../placement/facts.ts';
+import {
+  hostPortsOf,
+  nodeFacts,
+  profileOf,
+  requestsOf,
+} from '../../../../shared/model/placement/facts.ts';
 import { moveIn } from '../services/core/move.ts';
 import { rulesOf } from '../services/core/rules.ts';
 import { isLost } from '../services/core/tasks.ts';
 import { rulesOfSlot } from '../services/default-order.ts';
-import { Host } from './core/host.ts';
+import { Host } from '../../../../shared/model/placement/host.ts';
 import { type Hindrance, hindranceOf } from './core/immovable.ts';
-import { Spread, type SpreadFacts } from './core/spread.ts';
+import { Spread } from './core/spread.ts';
 import { writtenTargetsOf } from '../../../workloads/volumes/node-data/stored.ts';
+import { StoredNetworks } from '../placement/stored-networks.ts';
 
 export class Hosts {
+  readonly networks = new StoredNetworks();
   readonly #byId = new Map<string, Host>();
   readonly #portsByHost = new Map<string, Map<number, number>>();
 
@@ -91,9 +92,9 @@ export function readService(view: View, service: Service, hosts: Hosts): ReadSer
   // Changing constraints or labels replaces no task, so use the service's, not the task's.
   const sample = running[0]?.toTask();
   const { task: spec, annotations: serviceAnnotations } = service.spec;
-  const profile = sample && profileOf({ ...sample, spec, serviceAnnotations });
+  const next = sample && { ...sample, spec, serviceAnnotations };
   return {
-    spread: sample && profile && new Spread({ profile, network: networkOf(sample), tasks }),
+    spread: next && new Spread(hosts.networks.limit(view, profileOf(next), next), tasks),
     hindrance: hindrance ?? unsettled(view, service, rows),
   };
 }
@@ -111,12 +112,4 @@ function unsettled(view: View, service: Service, rows: readonly TaskRow[]): Hind
   });
   if (isSettled) return undefined;
   return { code: 'unsettled', reason: 'some of its tasks are starting, stopping or moving' };
-}
-
-export function networkOf({ networks }: Task): SpreadFacts['network'] {
-  const overlays = networks
-    .flatMap(({ network }) => network?.spec ?? [])
-    .filter((spec) => networkDriver(spec) === DEFAULT_NETWORK_DRIVER && !isIngressNetwork(spec));
-  if (overlays.some((spec) => isEncrypted(spec))) return 'encrypted';
-  return overlays.length > 0 ? 'overlay' : 'none';
 }

@@ -26,12 +26,13 @@ export function withGroupRoom(view: View, row: TaskRow, pin: Pin, canTake: CanTa
         (sum, other) => sum + (other.shared().spec.resources?.reservations?.[amount] ?? 0),
         wanted,
       ) <= (node.description?.resources?.[amount] ?? 0);
+  const fits = canTake(view);
   const roomy = [...view.nodes.all()]
     .filter((node) => pin.homes?.includes(node.id) !== false)
     .filter(
       (node) => hasRoom(node, 'nanoCpus', nanoCpus) && hasRoom(node, 'memoryBytes', memoryBytes),
     )
-    .filter((node) => canTake(view, node, [{ service, slot: row.slot }]));
+    .filter((node) => fits(node, [{ service, slot: row.slot }]));
   const lead = pin.lead || 'it starts on a node with room for the services that stay with it';
   return roomy.length === 0 ? pin : narrow(pin, roomy.map(({ id }) => id).toSorted(), lead);
 }

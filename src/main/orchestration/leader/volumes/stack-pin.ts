@@ -17,7 +17,7 @@ import { narrow, type Pin } from './pin.ts';
 type Slot = { readonly service: Service; readonly slot: number };
 
 /** Whether the placement rules let a node run all these tasks beside those that it has. */
-export type CanTake = (view: View, node: Node, slots: readonly Slot[]) => boolean;
+export type CanTake = (view: View) => (node: Node, slots: readonly Slot[]) => boolean;
 
 /** One of these volumes, if the service or its group writes to any. */
 export const copiedVolumeOf = (view: View, service: Service): string | undefined =>
@@ -47,17 +47,16 @@ export function withStackVolumes(view: View, row: TaskRow, pin: Pin, canTake: Ca
   const homes = new Map(writers.map((each) => [each, homesOf(view, claimantOfSlot(each, 1))]));
   const writersOn = ({ id }: Node): Service[] =>
     writers.filter((each) => homes.get(each)?.includes(id));
+  const fits = canTake(view);
   const able = [...view.nodes.all()]
     .filter((node) => pin.homes?.includes(node.id) !== false)
-    .filter((node) => canTake(view, node, unplaced(view, [service, ...writersOn(node)])));
+    .filter((node) => fits(node, unplaced(view, [service, ...writersOn(node)])));
   const most = Math.max(1, ...able.map((node) => writersOn(node).length));
   // The label stands for the services that the deploy has yet to create.
   const constraints = service.spec.annotations.labels[GROUP_CONSTRAINTS_LABEL]?.split(',') ?? [];
   const near = [
     able.filter((node) => writersOn(node).length === most),
-    able
-      .filter(constraintTest(constraints))
-      .filter((node) => canTake(view, node, unplaced(view, writers))),
+    able.filter(constraintTest(constraints)).filter((node) => fits(node, unplaced(view, writers))),
   ].find(({ length }) => length > 0);
   const lead = `${CAUSE_WORDS.volume}${name}, which starts on the node of its stack's other volumes`;
   return near === undefined ? pin : narrow(pin, near.map(({ id }) => id).toSorted(), lead);

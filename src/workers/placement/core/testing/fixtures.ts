@@ -2,7 +2,7 @@
  * Builds nodes and profiles with default values, so that a test sets only the fields that matter to
  * it.
  */
-import type { NodeFacts, Profile } from '../../../../shared/lanes/placement.ts';
+import type { NodeFacts, Profile } from '../../../../shared/model/placement/profile.ts';
 import type { ConstraintSubject } from '../../../../shared/model/placement/constraints.ts';
 
 type SubjectInit = Partial<Omit<ConstraintSubject, 'labels' | 'engineLabels'>> & {

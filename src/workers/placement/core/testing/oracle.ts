@@ -2,8 +2,12 @@
  * A brute-force reference implementation of the placement rules: it uses plain objects, and
  * examines every node for every task. Tests compare the scheduler's decisions with it.
  */
-import type { GenericClaim, NodeFacts, Profile } from '../../../../shared/lanes/placement.ts';
-import type { FILTERS } from '../filters.ts';
+import type {
+  GenericClaim,
+  NodeFacts,
+  Profile,
+} from '../../../../shared/model/placement/profile.ts';
+import type { FILTERS } from '../../../../shared/model/placement/filters.ts';
 import {
   matchesConstraints,
   parseConstraints,

@@ -1,5 +1,5 @@
 /** Chooses moves, in the order in which they can be made. The generators yield where other work may run. */
-import type { Host } from './host.ts';
+import type { Host } from '../../../../../shared/model/placement/host.ts';
 import type { Gain, PlacedTask, Spread } from './spread.ts';
 
 export type PlannedMove = {

@@ -6,32 +6,23 @@
  * than its own would without it, which for a count means a difference of two. Each move therefore lowers the first
  * sum of squared counts that it changes, and only the last of these sums is shared between services. So moves end.
  */
-import type { Profile } from '../../../../../shared/lanes/placement.ts';
+import type { Profile } from '../../../../../shared/model/placement/profile.ts';
 import {
-  type Constraint,
   matchesConstraints,
-  parseConstraints,
   subjectLabel,
 } from '../../../../../shared/model/placement/constraints.ts';
-import { refuses } from '../../../../../shared/model/placement/host-offer.ts';
-import { hasPlatform, hasRuntime } from '../../../../../shared/model/nodes/node-fit.ts';
-import { canGetStoredImages } from '../../../../../shared/model/images/stored-images.ts';
-import { hasPlugin } from '../../../../../shared/model/nodes/plugins.ts';
 import {
   type Preference,
   preferenceOf,
 } from '../../../../../shared/model/placement/preferences.ts';
-import { add, type Host } from './host.ts';
-import { hasFullDisk } from '../../../../../shared/model/nodes/disk-space.ts';
+import { add, type Host } from '../../../../../shared/model/placement/host.ts';
+import {
+  type FilterName,
+  type Requirements,
+  requirementsOf,
+} from '../../../../../shared/model/placement/filters.ts';
 
 export type PlacedTask = { readonly id: string; readonly slot: number; readonly host: Host };
-
-export type SpreadFacts = {
-  readonly profile: Profile;
-  /** The most restrictive of its networks. */
-  readonly network: 'none' | 'overlay' | 'encrypted';
-  readonly tasks: readonly PlacedTask[];
-};
 
 /** Which part of the rank a move improves. */
 export type Gain = 'preference' | 'spread' | 'load';
@@ -42,9 +33,7 @@ type Level = Exclude<Preference, { readonly by: 'pack' }>;
 type Branch = { readonly path: string; readonly penalty: number | undefined };
 
 export class Spread {
-  readonly #profile: Profile;
-  readonly #network: SpreadFacts['network'];
-  readonly #constraints: readonly Constraint[];
+  readonly #requirements: Requirements;
   readonly #levels: readonly Level[];
   readonly #onHost = new Map<Host, number>();
   readonly #inBranch = new Map<string, number>();
@@ -52,11 +41,8 @@ export class Spread {
   /** Tasks that have not moved in this plan, the highest slot last. */
   readonly #unmoved: Map<Host, PlacedTask[]>;
 
-  constructor({ profile, network, tasks }: SpreadFacts) {
-    const parsed = parseConstraints(profile.constraints);
-    this.#profile = profile;
-    this.#network = network;
-    this.#constraints = parsed.ok ? parsed.constraints : [];
+  constructor(profile: Profile, tasks: readonly PlacedTask[]) {
+    this.#requirements = requirementsOf(profile);
     this.#levels = profile.preferences
       .flatMap((text) => preferenceOf(text) ?? [])
       .filter((preference) => preference.by !== 'pack');
@@ -71,10 +57,7 @@ export class Spread {
       .filter(isReady)
       .map((host) => ({ host, rank: this.rank(host, host) }))
       .toSorted((a, b) => compareRanks(b.rank, a.rank));
-    const groups = Map.groupBy(ranked, ({ host }) => {
-      const kind = this.#network === 'none' ? '' : host.facts.network?.kind;
-      return `${kind} ${this.#branchesOf(host).at(-1)?.path}`;
-    });
+    const groups = Map.groupBy(ranked, ({ host }) => this.#branchesOf(host).at(-1)?.path);
     return [...groups.values()].flatMap(([worst]) => worst?.host ?? []);
   }
 
@@ -89,7 +72,8 @@ export class Spread {
     let bestRank = own;
     for (const to of targets) {
       const rank = this.rank(to, from);
-      if (compareRanks(rank, bestRank) < 0 && this.fits(to, from)) [best, bestRank] = [to, rank];
+      if (compareRanks(rank, bestRank) < 0 && this.refusals(to).length === 0)
+        [best, bestRank] = [to, rank];
     }
     if (best === undefined) return undefined;
     const at = bestRank.findIndex((value, i) => value !== own[i]) - this.#levels.length;
@@ -108,7 +92,7 @@ export class Spread {
     ] as const) {
       this.#count(host, by);
       host.tasks += by;
-      host.hold(this.#profile, by);
+      host.hold(this.#requirements, by);
     }
     return task;
   }
@@ -148,31 +132,9 @@ export class Spread {
     });
   }
 
-  /** The scheduler's filters, while the old task still runs. It applies them again to the new task (PL20). */
-  fits(to: Host, from: Host): boolean {
-    const profile = this.#profile;
-    const { facts } = to;
-    return (
-      to.hasRoom(profile) &&
-      !hasFullDisk(facts.plugins) &&
-      (profile.replicasMax === 0 || (this.#onHost.get(to) ?? 0) < profile.replicasMax) &&
-      matchesConstraints(this.#constraints, facts.subject) &&
-      hasPlatform(facts, profile) &&
-      hasRuntime(facts.plugins, profile.runtime) &&
-      profile.plugins.every((plugin) => hasPlugin(facts.plugins, plugin)) &&
-      !(profile.host?.refusable ?? []).some((what) => refuses(facts.plugins, what)) &&
-      (profile.host?.storedImage !== true ||
-        canGetStoredImages(facts.plugins, facts.subject.labels)) &&
-      this.#sharesNetworks(to, from)
-    );
-  }
-
-  /** PL77 and PL79: a task on an overlay network stays on its kind of node. */
-  #sharesNetworks(to: Host, from: Host): boolean {
-    if (this.#network === 'none') return true;
-    const [a, b] = [to.facts.network?.kind, from.facts.network?.kind];
-    if (this.#network === 'encrypted') return a === b && a !== 'plain-worker';
-    return a === b || [a, b].every((kind) => kind?.endsWith('-worker'));
+  /** The filters that keep one more task off a node. The scheduler applies them again to the new task (PL20). */
+  refusals(host: Host, task = this.#requirements): readonly FilterName[] {
+    return host.refusals(task, this.#onHost.get(host));
   }
 }
 

@@ -1,28 +1,74 @@
 /**
  * The filters that decide whether a node can run another task. They are checked in order, and the
  * first that fails is reported.
+ *
+ * They are the only answer to that question (PL87). The scheduler asks them through `verdict`, `firstRefusal` and
+ * `hasLeft`, which allocate nothing. Whatever predicts or explains its decisions asks them through `Host.refusals`.
  */
-import type { NetworkLimit } from '../../../shared/model/placement/network-limits.ts';
-import type { NodeFacts } from '../../../shared/lanes/placement.ts';
-import { matchesConstraints } from '../../../shared/model/placement/constraints.ts';
-import { isDiskFailurePlugin, isOutagePlugin } from '../../../shared/model/nodes/engine-outage.ts';
-import { HOST_FILTERS, HOST_SUPPORT_FILTER } from '../../../shared/model/placement/host-filters.ts';
-import { isRefusedBy } from '../../../shared/model/placement/network-limits.ts';
-import { hasPlatform, hasRuntime } from '../../../shared/model/nodes/node-fit.ts';
-import { hasPlugin } from '../../../shared/model/nodes/plugins.ts';
-import type { CompiledProfile } from './compiled-profile.ts';
-import type { NodeTable } from './node-table.ts';
-import { CAUSE_WORDS } from '../../../shared/model/tasks/task-cause.ts';
-import { hasFullDisk } from '../../../shared/model/nodes/disk-space.ts';
+import type { NetworkLimit } from './network-limits.ts';
+import type { GenericRequest, NodeFacts, Profile } from './profile.ts';
+import { type Constraint, matchesConstraints, parseConstraints } from './constraints.ts';
+import { isDiskFailurePlugin, isOutagePlugin } from '../nodes/engine-outage.ts';
+import { HOST_FILTERS, HOST_SUPPORT_FILTER } from './host-filters.ts';
+import { isRefusedBy } from './network-limits.ts';
+import { hasPlatform, hasRuntime } from '../nodes/node-fit.ts';
+import { hasPlugin } from '../nodes/plugins.ts';
+import { CAUSE_WORDS } from '../tasks/task-cause.ts';
+import { hasFullDisk } from '../nodes/disk-space.ts';
+
+/** A profile in the form that the filters read. */
+export type Requirements = Pick<
+  Profile,
+  | 'platforms'
+  | 'plugins'
+  | 'runtime'
+  | 'nanoCpus'
+  | 'memoryBytes'
+  | 'generic'
+  | 'hostPorts'
+  | 'outlastsDrain'
+  | 'networkLimits'
+> & {
+  readonly constraints: readonly Constraint[];
+  readonly homes?: Profile['homes'] | undefined;
+  readonly dataNode?: string | undefined;
+  readonly host?: Profile['host'] | undefined;
+  /** The maximum replicas per node; Infinity for no limit. */
+  readonly replicasMax: number;
+};
+
+export function requirementsOf(profile: Profile): Requirements {
+  const parsed = parseConstraints(profile.constraints);
+  return {
+    ...profile,
+    constraints: parsed.ok ? parsed.constraints : [],
+    generic: summed(profile.generic),
+    replicasMax: profile.replicasMax === 0 ? Infinity : profile.replicasMax,
+  };
+}
+
+function summed(requests: readonly GenericRequest[]): GenericRequest[] {
+  const counts = new Map<string, number>();
+  for (const { kind, count } of requests) counts.set(kind, (counts.get(kind) ?? 0) + count);
+  return [...counts].filter(([, count]) => count > 0).map(([kind, count]) => ({ kind, count }));
+}
+
+/** What other tasks leave free, by the node's number. */
+export type Capacity = {
+  freeNanoCpus(node: number): number;
+  freeMemoryBytes(node: number): number;
+  freeGeneric(node: number, kind: string): number;
+  portsFree(node: number, hostPorts: readonly number[]): boolean;
+};
 
 /**
  * The input of the filters that depend on a node's other tasks. `nodes` has the free resources.
  * `replicas` counts the service's tasks on `node`, including those that are being replaced.
  */
-type Rest = { readonly nodes: NodeTable; readonly node: number; readonly replicas: number };
+type Rest = { readonly nodes: Capacity; readonly node: number; readonly replicas: number };
 
 /** The parts of a task's placement requirements that appear in the filters' messages. */
-type Explained = Pick<CompiledProfile, 'runtime' | 'networkLimits' | 'host'>;
+type Explained = Pick<Requirements, 'runtime' | 'networkLimits' | 'host'>;
 
 type Row<Asks extends string, Asked> = {
   readonly name: string;
@@ -33,7 +79,7 @@ type Row<Asks extends string, Asked> = {
    * - `rest`: the capacity that other tasks leave free. Retry when a task ends.
    */
   readonly asks: Asks;
-  readonly passes: (asked: Asked, profile: CompiledProfile) => boolean;
+  readonly passes: (asked: Asked, profile: Requirements) => boolean;
   /** The text for users; `nodes` is, for example, `2 nodes`. */
   readonly describe: (nodes: string, profile: Explained) => string;
 };
@@ -43,7 +89,7 @@ const networkFilter = <Rule extends NetworkLimit['rule']>(rule: Rule) =>
   ({
     name: rule,
     asks: 'node',
-    passes: ({ network }: NodeFacts, { networkLimits = [] }: CompiledProfile) =>
+    passes: ({ network }: NodeFacts, { networkLimits = [] }: Requirements) =>
       !networkLimits.some((limit) => limit.rule === rule && isRefusedBy(limit, network)),
     describe: (nodes: string, { networkLimits = [] }: Explained) => {
       const causes = networkLimits.filter((limit) => limit.rule === rule).map(({ cause }) => cause);
@@ -140,6 +186,8 @@ export const FILTERS = [
   },
 ] as const satisfies readonly (Row<'node', NodeFacts> | Row<'rest', Rest>)[];
 
+export type FilterName = (typeof FILTERS)[number]['name'];
+
 /** The filter index that means no filter refuses. */
 export const PASSES = 255;
 
@@ -153,7 +201,7 @@ const OF_REST = FILTERS.flatMap((row, at) => (row.asks === 'rest' ? [{ at, ...ro
  * Checks the filters that depend only on node attributes. Returns the index of the first that
  * fails, or `PASSES`.
  */
-export function verdict(profile: CompiledProfile, facts: NodeFacts): number {
+export function verdict(profile: Requirements, facts: NodeFacts): number {
   for (const { at, passes } of OF_NODE) if (!passes(facts, profile)) return at;
   return PASSES;
 }
@@ -163,7 +211,7 @@ export function verdict(profile: CompiledProfile, facts: NodeFacts): number {
  *
  * @param ofNode the result of `verdict` for the node
  */
-export function firstRefusal(profile: CompiledProfile, ofNode: number, rest: Rest): number {
+export function firstRefusal(profile: Requirements, ofNode: number, rest: Rest): number {
   for (const { at, passes } of OF_REST) {
     if (at > ofNode) break;
     if (!passes(rest, profile)) return at;
@@ -172,7 +220,11 @@ export function firstRefusal(profile: CompiledProfile, ofNode: number, rest: Res
 }
 
 /** Whether the node has enough free resources, and the host ports, for one more such task. */
-export function hasLeft(nodes: NodeTable, node: number, profile: CompiledProfile): boolean {
+export function hasLeft(
+  nodes: Capacity,
+  node: number,
+  profile: Requirements & { readonly takesMore: boolean },
+): boolean {
   if (!hasPlainly(nodes, node, profile)) return false;
   return (
     !profile.takesMore ||
@@ -181,13 +233,13 @@ export function hasLeft(nodes: NodeTable, node: number, profile: CompiledProfile
 }
 
 /** Whether enough CPU and memory are free; a resource without a reservation is not checked. */
-function hasPlainly(nodes: NodeTable, node: number, profile: CompiledProfile): boolean {
+function hasPlainly(nodes: Capacity, node: number, profile: Requirements): boolean {
   const { nanoCpus, memoryBytes } = profile;
   if (nanoCpus > 0 && nanoCpus > nodes.freeNanoCpus(node)) return false;
   return memoryBytes === 0 || memoryBytes <= nodes.freeMemoryBytes(node);
 }
 
-function hasGenerically(nodes: NodeTable, node: number, profile: CompiledProfile): boolean {
+function hasGenerically(nodes: Capacity, node: number, profile: Requirements): boolean {
   for (const { kind, count } of profile.generic) {
     if (nodes.freeGeneric(node, kind) < count) return false;
   }
@@ -199,7 +251,7 @@ function isEngineDown({ plugins }: NodeFacts): boolean {
 }
 
 /** Whether the node has the volumes that the task needs. True if the task is tied to no node. */
-export function isHome({ subject }: NodeFacts, { homes }: CompiledProfile): boolean {
+export function isHome({ subject }: NodeFacts, { homes }: Requirements): boolean {
   return homes === undefined || homes.includes(subject.id);
 }
 

@@ -6,17 +6,17 @@ import {
   type GenericRequest,
   type NodeFacts,
   type Profile,
-} from '../../../../shared/lanes/placement.ts';
-import { FACTS, hasFact } from '../../../../shared/model/nodes/facts.ts';
-import { RUNTIME_LABEL, RUNTIME_NONE } from '../../../../shared/model/nodes/plugins.ts';
-import { constraintSubject } from '../../../../shared/model/placement/constraints.ts';
-import { networkNodeOf } from '../../../../shared/model/placement/network-limits.ts';
-import { isAvailable, isOnlyDrained } from '../../../../shared/model/nodes/node-status.ts';
-import { hasPortAddress } from '../../../../shared/model/networks/port-options.ts';
-import { type HostNeeds, hostNeedsOf } from '../../../../shared/model/placement/host-needs.ts';
-import { pluginsNeededBy } from '../../../../shared/model/nodes/plugins.ts';
-import type { Node, Task } from '../../../../shared/wire/gen/objects.ts';
-import { PortConfigPublishMode, type GenericResource } from '../../../../shared/wire/gen/types.ts';
+} from './profile.ts';
+import { FACTS, hasFact } from '../nodes/facts.ts';
+import { RUNTIME_LABEL, RUNTIME_NONE } from '../nodes/plugins.ts';
+import { constraintSubject } from './constraints.ts';
+import { networkNodeOf } from './network-limits.ts';
+import { isAvailable, isOnlyDrained } from '../nodes/node-status.ts';
+import { hasPortAddress } from '../networks/port-options.ts';
+import { type HostNeeds, hostNeedsOf } from './host-needs.ts';
+import { pluginsNeededBy } from '../nodes/plugins.ts';
+import type { Node, Task } from '../../wire/gen/objects.ts';
+import { PortConfigPublishMode, type GenericResource } from '../../wire/gen/types.ts';
 
 /** Whether a node is available and has an executor. */
 export function canRunTasks(node: Node): boolean {

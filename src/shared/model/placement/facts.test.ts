@@ -1,10 +1,10 @@
 /** Tests how stored nodes and tasks become the inputs of placement. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { HOST_FILTERS } from '../../../../shared/model/placement/host-filters.ts';
-import type { Init } from '../../../../shared/wire/runtime.ts';
-import { Node, Task } from '../../../../shared/wire/gen/objects.ts';
-import { NodeSpecAvailability } from '../../../../shared/wire/gen/specs.ts';
+import { HOST_FILTERS } from './host-filters.ts';
+import type { Init } from '../../wire/runtime.ts';
+import { Node, Task } from '../../wire/gen/objects.ts';
+import { NodeSpecAvailability } from '../../wire/gen/specs.ts';
 import {
   MountType,
   NodeStatusState,
@@ -12,9 +12,9 @@ import {
   PortConfigPublishMode,
   type GenericResource,
   type Mount,
-} from '../../../../shared/wire/gen/types.ts';
+} from '../../wire/gen/types.ts';
 import { claimsOf, genericResources, nodeFacts, profileOf } from './facts.ts';
-import { isAvailable } from '../../../../shared/model/nodes/node-status.ts';
+import { isAvailable } from '../nodes/node-status.ts';
 
 const named = (kind: string, value: string): GenericResource => ({
   resource: { case: 'namedResourceSpec', value: { kind, value } },
