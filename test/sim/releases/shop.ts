@@ -92,6 +92,8 @@ export class Shop {
   readonly broken = new Set<string>();
   /** The releases to which a rollback was advised. */
   readonly advised: number[] = [];
+  /** What the route answers, unless a running image's tag has 500. */
+  status = 200;
   /** Whether new services have yet to open a port. */
   notListening = false;
   /** The services that the managers list as crashing. */
@@ -279,7 +281,7 @@ export class Shop {
   }
 
   #checkRoute(): ListRouteChecksResponse {
-    const status = this.running.some((image) => image.includes('500')) ? 500 : 200;
+    const status = this.running.some((image) => image.includes('500')) ? 500 : this.status;
     const brokenRequests = this.#containers
       .filter(({ task }) => imageOf(task).includes('paths'))
       .map((each) => Math.round(this.#context.env.nowMs() - millisOf(each.status.timestamp)))

@@ -1,7 +1,6 @@
 /** Applies a file to a local cluster, and reports why any service does not run. */
 import {
   type Applied,
-  apply,
   removeKeptNetworks,
   requireAccepted,
 } from '../../../shared/client/deploy/apply/apply.ts';
@@ -26,7 +25,7 @@ import { createBindSources } from './bind-sources.ts';
 import { withImages } from './images.ts';
 import { type Fitting, forProcesses, NETWORK_NOTE } from './plain-processes.ts';
 import { dangerTexts, deployWarnings } from '../../../shared/client/deploy/warnings/warnings.ts';
-import { withRouteBaselines } from '../../../shared/client/rollout/route-baseline.ts';
+import { apply } from '../../../shared/client/deploy/library.ts';
 import { knownRisks } from '../../../shared/client/data-notes.ts';
 import { Code, unless } from '../../../shared/rpc/errors.ts';
 
@@ -75,8 +74,7 @@ export async function bringUp(
     for (const line of createBindSources(sources, data?.guardedPaths)) warn(`${line}\n`);
   }
   const known = await knownRisks(clients, desired.services);
-  const services = await withRouteBaselines(clients, plan.services);
-  const applied = await apply(clients, { ...plan, services });
+  const applied = await apply(clients, plan, { acceptsDangers: true });
   terminal.err(summaryOf(applied.changes.map(withoutOpenedPorts)));
   const missing = [...needs];
   const isWhole = options.desired.owner.label === CLUSTER_LABEL;

@@ -4,6 +4,7 @@ import { type Warning, warningText } from '../consequences/check.ts';
 import { type ConsentOptions, requireConsent } from '../consequences/consent.ts';
 import { pullPolicyOf } from '../../model/images/pull-policy.ts';
 import { withDigests } from '../image-digests.ts';
+import { withRouteBaselines } from '../rollout/route-baseline.ts';
 import { type Applied, apply as applySteps, requireAccepted } from './apply/apply.ts';
 import { requireApproved } from './apply/approval.ts';
 import { type DriverOptions, ReleaseDriver } from './driver.ts';
@@ -80,7 +81,8 @@ export async function apply(
   options: Parameters<typeof applySteps>[2] & ConsentOptions = {},
 ): Promise<Applied> {
   requireConsent(plan.dangers, options);
-  return await applySteps(cluster, plan, options);
+  const services = await withRouteBaselines(cluster, plan.services);
+  return await applySteps(cluster, { ...plan, services }, options);
 }
 
 /** Applies a plan as a release that the caller's `verify` checks. A failed one is rolled back like any other. */

@@ -131,6 +131,7 @@ export class LastCheck {
     const conditions = await serviceConditions(this.#cluster, { serviceIds, signal: this.#signal });
     const nowMs = this.#cluster.clock.nowMs();
     const changed = new Map<string, Judgement>();
+    const doubted = new Set<string>();
     for (const { service, judgement } of checked) {
       const condition = conditions?.get(service.id);
       this.warnings.set(service.id, condition && warningOf(service, condition));
@@ -139,13 +140,18 @@ export class LastCheck {
       if (crash !== undefined && this.crashWarnings.get(service.id) === undefined)
         changed.set(service.id, { ...judgement, outcome: 'waiting', recheckAtMs: nowMs });
       this.crashWarnings.set(service.id, crash);
-      const diagnosis = condition && failureOf(service, condition);
+      const failure = condition && failureOf(service, condition);
+      // The change may have repaired these requests, which the leader notices a moment later.
+      const warning = this.warnings.get(service.id);
+      const diagnosis = failure ?? (warning?.code === 'route-errors' ? warning : undefined);
       if (diagnosis === undefined) {
         const recovery = condition && recoveryOf(judgement, condition, nowMs);
         if (recovery !== undefined) changed.set(service.id, recovery);
         continue;
       }
+      doubted.add(service.id);
       const sinceMs = this.#failingSinceMs.getOrInsert(service.id, nowMs);
+      if (failure === undefined && nowMs - sinceMs >= SETTLE_MS) continue;
       const hasErrors = condition?.causes.some(isOfVisitors) === true;
       changed.set(service.id, {
         ...judgement,
@@ -157,7 +163,7 @@ export class LastCheck {
       });
     }
     for (const { service } of candidates)
-      if (changed.get(service.id)?.diagnosis === undefined) this.#failingSinceMs.delete(service.id);
+      if (!doubted.has(service.id)) this.#failingSinceMs.delete(service.id);
     return changed;
   }
 }

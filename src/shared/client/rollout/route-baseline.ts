@@ -1,11 +1,14 @@
-/** Which routes answer before a change. A later 5xx does not fail the change on those that were new or failing (EDG64). */
+/** Which routes must answer after a change: those that do just before it, or did in the last successful release (EDG64). */
 import { awaitedPorts } from '../../model/readiness.ts';
 import { millisOf } from '../../model/time.ts';
 import { Code, hasCode } from '../../rpc/errors.ts';
+import { stackOf } from '../../stack/labels.ts';
+import type { RouteCheck } from '../../wire/gen/edge.ts';
 import type { Service } from '../../wire/gen/objects.ts';
 import type { AnsweredRoute, Release } from '../../wire/gen/releases.ts';
 import { UpdateStatusUpdateState } from '../../wire/gen/types.ts';
 import type { Cluster } from '../cluster.ts';
+import { listReleases } from '../deploy/releases.ts';
 import { isGone } from '../outage.ts';
 
 /** For how long a repeated command may roll back what an earlier one has changed. */
@@ -26,7 +29,7 @@ export type RouteBaseline = {
 
 export type BaselineOptions = {
   readonly isRollback?: boolean;
-  /** The stack's releases, the newest first. */
+  /** For a deploy, which may continue an unfinished release: the stack's releases, the newest first. */
   readonly releases?: readonly Release[];
 };
 
@@ -34,7 +37,7 @@ export type BaselineOptions = {
 export const isPrevious = (service: Service, { specVersion }: AnsweredRoute): boolean =>
   service.previousSpec !== undefined && (service.previousSpecVersion?.index ?? 0) === specVersion;
 
-/** The routes that answered under the last successful release, so that one broken release does not excuse the next. */
+/** The routes that answered before an unsuccessful newest release, so that one broken release does not excuse the next. */
 function inherited(
   service: Service,
   [newest]: readonly Release[],
@@ -56,23 +59,28 @@ function inherited(
   });
 }
 
+/** The routes of the last successful release. An application that has answered 503 since then shows a maintenance page. */
+function ofLastSuccess(
+  { id }: Service,
+  releases: readonly Release[],
+  checks: readonly RouteCheck[],
+): AnsweredRoute[] {
+  const { answered = [] } = releases.find(({ outcome }) => outcome === 'succeeded') ?? {};
+  const isClosed = (name: string): boolean =>
+    checks.some(({ route, status, error }) => route === name && status === 503 && error === '');
+  return answered
+    .filter(({ serviceId }) => serviceId === id)
+    .map((each) => ({ ...each, specVersion: 0, earlier: true, closed: isClosed(each.route) }));
+}
+
 /** Undefined if no entry node is up, or none answers. */
-async function answeredNow(
+async function checkNow(
   { edge }: Cluster,
-  service: Service,
-): Promise<AnsweredRoute[] | undefined> {
-  const { id: serviceId, specVersion } = service;
+  serviceId: string,
+): Promise<readonly RouteCheck[] | undefined> {
   try {
     const { checks } = await edge.ListRouteChecks({ serviceId });
-    if (checks.length === 0) return undefined;
-    return checks
-      .filter(({ status }) => status < 500)
-      .map(({ route }) => ({
-        serviceId,
-        specVersion: specVersion?.index ?? 0,
-        route,
-        earlier: false,
-      }));
+    return checks.length === 0 ? undefined : checks;
   } catch (error) {
     if (isGone(error)) throw error;
     if (hasCode(error, Code.FAILED_PRECONDITION)) return undefined;
@@ -82,16 +90,24 @@ async function answeredNow(
   }
 }
 
-/** Call this before the change is stored, and pass the result on to `followRollout`. */
-export async function withRouteBaselines<T extends { readonly id: string }>(
+type Target = {
+  readonly id: string;
+  /** Set in a plan for a service that does not change, whose route need only answer as it does now. */
+  readonly acceptsRollback?: boolean;
+  readonly baseline?: RouteBaseline;
+};
+
+/** `changeServices`, `apply` and a release call this before they store a change. A target keeps a baseline that it has. */
+export async function withRouteBaselines<T extends Target>(
   cluster: Cluster,
   targets: readonly T[],
-  { isRollback = false, releases = [] }: BaselineOptions = {},
+  { isRollback = false, releases }: BaselineOptions = {},
 ): Promise<(T & { readonly baseline?: RouteBaseline })[]> {
   const { control, clock } = cluster;
-  const ids = new Set(targets.map(({ id }) => id));
+  const open = new Map(targets.flatMap((each) => (each.baseline ? [] : [[each.id, each]])));
+  if (open.size === 0) return [...targets];
   const routed = (await control.ListServices({})).services.filter(
-    ({ id, spec }) => ids.has(id) && awaitedPorts(spec.annotations.labels).length > 0,
+    ({ id, spec }) => open.has(id) && awaitedPorts(spec.annotations.labels).length > 0,
   );
   if (routed.length === 0) return [...targets];
   // A check of a service without tasks would wait for one.
@@ -100,9 +116,19 @@ export async function withRouteBaselines<T extends { readonly id: string }>(
     statuses.flatMap((each) => (each.runningTasks > 0 ? each.serviceId : [])),
   );
   const found = routed.map(async (service) => {
-    const now = running.has(service.id) ? await answeredNow(cluster, service) : [];
-    const answered = [...(now ?? []), ...inherited(service, releases, now ?? [], clock.nowMs())];
-    return [service.id, { answered, isUnknown: now === undefined }] as const;
+    const { id: serviceId, specVersion: { index: specVersion = 0 } = {} } = service;
+    const checks = running.has(serviceId) ? await checkNow(cluster, serviceId) : [];
+    const now = (checks ?? [])
+      .filter(({ status }) => status < 500)
+      .map(({ route }) => ({ serviceId, specVersion, route, earlier: false, closed: false }));
+    const answered = [...now, ...inherited(service, releases ?? [], now, clock.nowMs())];
+    const stack = stackOf(service);
+    if (stack !== undefined && open.get(serviceId)?.acceptsRollback !== true) {
+      const history = releases ?? (await listReleases(cluster, stack));
+      for (const each of ofLastSuccess(service, history, checks ?? []))
+        if (!answered.some(({ route }) => route === each.route)) answered.push(each);
+    }
+    return [serviceId, { answered, isUnknown: checks === undefined }] as const;
   });
   const byService = new Map(await Promise.all(found));
   return targets.map((target) => {

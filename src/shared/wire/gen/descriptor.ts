@@ -3203,6 +3203,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['spec_version', 'specVersion', 2, 'uint64', 'optional'],
     ['route', 'route', 3, 'string', 'optional'],
     ['earlier', 'earlier', 70, 'bool', 'optional'],
+    ['closed', 'closed', 90, 'bool', 'optional'],
   ],
   'skein.v1.CheckedService': [
     ['name', 'name', 1, 'string', 'optional'],
@@ -3380,6 +3381,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['undone', 'undone', 71, 'bool', 'optional'],
     ['stays', 'stays', 72, 'bool', 'optional'],
     ['upgrades', 'upgrades', 73, 'string', 'repeated'],
+    ['answered', 'answered', 90, 'skein.v1.AnsweredRoute', 'repeated'],
   ],
   'skein.v1.ReleaseResponse': [
     ['release', 'release', 1, 'skein.v1.Release', 'optional'],

@@ -307,9 +307,10 @@ export type AnsweredRoute = {
   readonly specVersion: number;
   readonly route: string;
   readonly earlier: boolean;
+  readonly closed: boolean;
 };
 
-const KNOWN_AnsweredRoute: ReadonlySet<number> = new Set([1, 2, 3, 70]);
+const KNOWN_AnsweredRoute: ReadonlySet<number> = new Set([1, 2, 3, 70, 90]);
 export const AnsweredRoute: Codec<AnsweredRoute> = {
   name: 'skein.v1.AnsweredRoute',
   create(init: Init<AnsweredRoute> = {}): AnsweredRoute {
@@ -318,11 +319,16 @@ export const AnsweredRoute: Codec<AnsweredRoute> = {
       specVersion: init.specVersion ?? 0,
       route: init.route ?? '',
       earlier: init.earlier ?? false,
+      closed: init.closed ?? false,
     };
   },
   encode: (message) => encodeWith(AnsweredRoute.write, message),
   decode: (bytes) => decodeWith('skein.v1.AnsweredRoute', AnsweredRoute.read, bytes),
   write(w: Writer, m: AnsweredRoute): void {
+    if (m.closed !== false) {
+      w.bool(m.closed);
+      w.varint(720);
+    }
     if (m.earlier !== false) {
       w.bool(m.earlier);
       w.varint(560);
@@ -345,6 +351,7 @@ export const AnsweredRoute: Codec<AnsweredRoute> = {
     let _specVersion: number = 0;
     let _route: string = '';
     let _earlier: boolean = false;
+    let _closed: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -360,6 +367,9 @@ export const AnsweredRoute: Codec<AnsweredRoute> = {
         case 560:
           _earlier = r.bool();
           break;
+        case 720:
+          _closed = r.bool();
+          break;
         default:
           r.skip(tag, KNOWN_AnsweredRoute);
       }
@@ -369,6 +379,7 @@ export const AnsweredRoute: Codec<AnsweredRoute> = {
       specVersion: _specVersion,
       route: _route,
       earlier: _earlier,
+      closed: _closed,
     };
   },
 };
@@ -2490,9 +2501,12 @@ export type UpdateReleaseRequest = {
   readonly undone: boolean;
   readonly stays: boolean;
   readonly upgrades: readonly string[];
+  readonly answered: readonly AnsweredRoute[];
 };
 
-const KNOWN_UpdateReleaseRequest: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 70, 71, 72, 73]);
+const KNOWN_UpdateReleaseRequest: ReadonlySet<number> = new Set([
+  1, 2, 3, 4, 5, 70, 71, 72, 73, 90,
+]);
 export const UpdateReleaseRequest: Codec<UpdateReleaseRequest> = {
   name: 'skein.v1.UpdateReleaseRequest',
   create(init: Init<UpdateReleaseRequest> = {}): UpdateReleaseRequest {
@@ -2506,12 +2520,19 @@ export const UpdateReleaseRequest: Codec<UpdateReleaseRequest> = {
       undone: init.undone ?? false,
       stays: init.stays ?? false,
       upgrades: [...(init.upgrades ?? [])],
+      answered: (init.answered ?? []).map((v) => AnsweredRoute.create(v)),
     };
   },
   encode: (message) => encodeWith(UpdateReleaseRequest.write, message),
   decode: (bytes) => decodeWith('skein.v1.UpdateReleaseRequest', UpdateReleaseRequest.read, bytes),
   write(w: Writer, m: UpdateReleaseRequest): void {
     let mark = 0;
+    for (let i = m.answered.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      AnsweredRoute.write(w, m.answered[i]!);
+      w.close(mark);
+      w.varint(722);
+    }
     for (let i = m.upgrades.length - 1; i >= 0; i -= 1) {
       w.string(m.upgrades[i]!);
       w.varint(586);
@@ -2562,6 +2583,7 @@ export const UpdateReleaseRequest: Codec<UpdateReleaseRequest> = {
     let _undone: boolean = false;
     let _stays: boolean = false;
     const _upgrades: string[] = [];
+    const _answered: AnsweredRoute[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -2593,6 +2615,10 @@ export const UpdateReleaseRequest: Codec<UpdateReleaseRequest> = {
         case 586:
           _upgrades.push(r.string());
           break;
+        case 722:
+          _answered.push(AnsweredRoute.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
         default:
           r.skip(tag, KNOWN_UpdateReleaseRequest);
       }
@@ -2607,6 +2633,7 @@ export const UpdateReleaseRequest: Codec<UpdateReleaseRequest> = {
       undone: _undone,
       stays: _stays,
       upgrades: _upgrades,
+      answered: _answered,
     };
   },
 };
