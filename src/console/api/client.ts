@@ -56,7 +56,7 @@ function errorOf(failure: Failure): ApiError {
 // oxlint-disable-next-line typescript/no-unnecessary-type-parameters
 export const parse: <Value>(text: string) => Value = JSON.parse;
 
-async function post(path: string, request: object, signal?: AbortSignal): Promise<Response> {
+export async function post(path: string, request: object, signal?: AbortSignal): Promise<Response> {
   const token = storedToken();
   const response = await fetch(path, {
     method: 'POST',

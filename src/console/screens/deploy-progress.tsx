@@ -115,7 +115,7 @@ function Running({ run }: { readonly run: Run }): VNode {
           verb={`Cancel the ${noun}`}
           dismissal="Keep waiting"
           destructive
-          run={() => change(call('cancel', { id: started.id }))}
+          run={async () => void (await change(call('cancel', { id: started.id })))}
           onClose={() => setAsking(false)}
         >
           <p>This stops the {noun} and unlocks the stack, as Ctrl-C does on the command line.</p>

@@ -1,8 +1,13 @@
 /** Buttons and dialogs for the actions that change the cluster. */
 import type { ComponentChildren, VNode } from 'preact';
 import { useEffect, useMemo, useState } from 'preact/hooks';
-import type { Action, ActionCheck } from '../../shared/console/protocol.ts';
-import { call, hasCode } from '../api/client.ts';
+import {
+  type Action,
+  type ActionCheck,
+  callPath,
+  type Calls,
+} from '../../shared/console/protocol.ts';
+import { call, hasCode, parse, post } from '../api/client.ts';
 import { Store, useStore } from '../api/store.ts';
 import { actionCommand } from '../lib/commands.ts';
 import { visible } from '../lib/text.ts';
@@ -14,10 +19,10 @@ import { Notice } from './states.tsx';
 const toast = new Store({ text: '' });
 let toastTimer: ReturnType<typeof setTimeout> | undefined;
 
-export function announce(text: string): void {
+export function announce(text: string, shownMs = 6000): void {
   toast.update({ text });
   clearTimeout(toastTimer);
-  toastTimer = setTimeout(() => toast.update({ text: '' }), 6000);
+  toastTimer = setTimeout(() => toast.update({ text: '' }), shownMs);
 }
 
 export function Toast(): VNode {
@@ -30,15 +35,22 @@ export function Toast(): VNode {
 }
 
 /** Awaits a call that changes the cluster. */
-export async function change(answer: Promise<unknown>): Promise<void> {
+export async function change<T>(answer: Promise<T>): Promise<T> {
   try {
-    await answer;
+    return await answer;
   } catch (cause) {
     if (!hasCode(cause, 'DISCONNECTED')) throw cause;
     throw new Error('The manager did not answer. The change may or may not have been stored.', {
       cause,
     });
   }
+}
+
+async function announceFailure(title: string, response: Response): Promise<void> {
+  const { failure } = await response.text().then(parse<Calls['action']['response']>, () => ({
+    failure: 'the result is unknown, because the connection to the manager was lost',
+  }));
+  if (failure !== '') announce(`${title}: ${failure}`, 60_000);
 }
 
 type ButtonProps = {
@@ -105,8 +117,9 @@ export function ActionDialog({ action, id, children, ...props }: DialogProps): V
   const run = async (): Promise<void> => {
     if (shown === undefined && (await answer).warnings.length > 0)
       throw new Error('Nothing was changed. Read the messages above first.');
-    await change(call('action', request));
+    const response = await change(post(callPath('action'), request));
     announce(`${props.verb} ${name}: the change is stored. This page shows its progress.`);
+    void announceFailure(`${props.verb} ${name}`, response);
   };
   return (
     <Confirm

@@ -276,8 +276,8 @@ export type Calls = {
   session: { request: Nothing; response: Session };
   /** Ends a session of `skein console`. An API token stays valid. */
   logout: { request: Nothing; response: Nothing };
-  /** Responds when the change is stored. The views show its progress. */
-  action: { request: Action; response: ActionCheck };
+  /** The headers are sent when the change is stored, and the body with its verdict. `failure` is empty if it has worked. */
+  action: { request: Action; response: { readonly failure: string } };
   /** Changes nothing. */
   check: { request: Action; response: ActionCheck };
   /** Changes nothing. `volume` is an ID or a name. */

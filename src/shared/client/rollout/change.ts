@@ -24,9 +24,18 @@ export type ChangeOptions = Pick<RolloutOptions, 'timeoutMs' | 'signal'> & {
 /** @throws ClientError with a line for each service that is not ready, or whose route does not answer */
 export async function changeServices(
   cluster: Cluster,
-  { verb, serviceIds, store }: ServicesChange,
-  { follow, ...limits }: ChangeOptions = {},
+  change: ServicesChange,
+  options: ChangeOptions = {},
 ): Promise<void> {
+  const wait = await beginChange(cluster, change);
+  await wait(options);
+}
+
+/** The first half of `changeServices`. Resolves with the second when the change is stored. */
+export async function beginChange(
+  cluster: Cluster,
+  { verb, serviceIds, store }: ServicesChange,
+): Promise<(options: ChangeOptions) => Promise<void>> {
   const isRollback = verb === 'rollback';
   const followsRun = verb === 'restart' || verb === 'start';
   const named = serviceIds.map((id) => ({ id }));
@@ -41,8 +50,10 @@ export async function changeServices(
     isScaled: verb === 'scale',
   }));
   const rollsBackRoutes = verb === 'update' || verb === 'restart';
-  const options = { ...limits, rechecks: true, rollsBackRoutes };
-  if (follow !== undefined) return await follow(services, options);
-  const failures = await failuresIn(followRollout(cluster, services, options), services);
-  if (failures.length > 0) throw new RolloutError(failures);
+  return async ({ follow, ...limits }) => {
+    const options = { ...limits, rechecks: true, rollsBackRoutes };
+    if (follow !== undefined) return await follow(services, options);
+    const failures = await failuresIn(followRollout(cluster, services, options), services);
+    if (failures.length > 0) throw new RolloutError(failures);
+  };
 }

@@ -10,6 +10,7 @@ import {
   stopService,
 } from '../../../shared/client/operator.ts';
 import type { Action, ActionCheck } from '../../../shared/console/protocol.ts';
+import { beginChange } from '../../../shared/client/rollout/change.ts';
 import type { ConsoleRequest } from '../api/handler.ts';
 import {
   checkChange,
@@ -21,6 +22,8 @@ import type { CheckOptions } from '../../../shared/client/service-writes.ts';
 import { ClientError } from '../../../shared/client/errors.ts';
 
 type Request = Pick<ConsoleRequest, 'cluster'>;
+
+const TIMEOUT_MS = 600_000;
 
 const VERBS = {
   restart: restartService,
@@ -53,14 +56,31 @@ async function checkOn({ cluster }: Request, action: Action, id: string): Promis
 export const checkAction = async (request: Request, action: Action): Promise<ActionCheck> =>
   checkOn(request, action, (await targetOf(request, action)).id);
 
-/** @throws ClientError `refused` where the CLI refuses */
-export async function act(request: Request, action: Action): Promise<ActionCheck> {
+/**
+ * Resolves when the change is stored. The result then waits for the verdict on a service, as the command does.
+ *
+ * @throws ClientError `refused` where the CLI refuses
+ */
+export async function act(
+  request: Request,
+  action: Action,
+): Promise<(signal: AbortSignal) => Promise<void>> {
+  const { cluster } = request;
   const { id } = await targetOf(request, action);
-  const check = await checkOn(request, action, id);
-  if (check.refusals.length > 0) throw new ClientError('refused', check.refusals);
+  const { refusals } = await checkOn(request, action, id);
+  if (refusals.length > 0) throw new ClientError('refused', refusals);
   // The user has confirmed the dialog that shows this check.
   const options: CheckOptions = { acceptsDangers: true };
-  if (action.verb === 'scale') await scaleService(request.cluster, id, action.replicas, options);
-  else await VERBS[action.verb](request.cluster, id, options);
-  return check;
+  if ('node' in action || action.verb === 'stop') {
+    await VERBS[action.verb](cluster, id, options);
+    return () => Promise.resolve();
+  }
+  const store = async () => {
+    const { service } = await (action.verb === 'scale'
+      ? scaleService(cluster, id, action.replicas, options)
+      : VERBS[action.verb](cluster, id, options));
+    return [service];
+  };
+  const wait = await beginChange(cluster, { verb: action.verb, serviceIds: [id], store });
+  return (signal) => wait({ signal, timeoutMs: TIMEOUT_MS });
 }

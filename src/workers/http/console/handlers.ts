@@ -5,8 +5,9 @@ import {
   type Streams,
   TERMINAL_MESSAGE_BYTES,
 } from '../../../shared/console/protocol.ts';
-import { json, type Response } from '../docker/responses.ts';
+import { json, jsonLine, stream, type Response } from '../docker/responses.ts';
 import type { ConsoleRequest, PublicRequest, Upgrade } from '../api/handler.ts';
+import { reportedFailure } from '../api/errors.ts';
 import { act, checkAction } from './actions.ts';
 import { applyPlan, planRestore, planUpload, requireDeployer } from './deploy-plan.ts';
 import { cancelRun, followRun } from './deploy-runs.ts';
@@ -19,6 +20,14 @@ import { issueTicket, TerminalSession } from './terminal.ts';
 
 export type TokenCall = Exclude<keyof Calls | keyof Streams, 'login'>;
 
+async function* verdictOf(
+  { signal, onError }: ConsoleRequest,
+  wait: (signal: AbortSignal) => Promise<void>,
+): AsyncGenerator<string> {
+  const failure = await wait(signal).catch((error: unknown) => reportedFailure(error, onError));
+  yield jsonLine({ failure: failure?.message ?? '' });
+}
+
 export const HANDLERS: Readonly<
   Record<TokenCall, (request: ConsoleRequest) => Response | Promise<Response>>
 > = {
@@ -26,7 +35,8 @@ export const HANDLERS: Readonly<
   logout: (request) => logOut(request).then(() => json({})),
   action: async (request) => {
     requireAccess(request.token, 'operator', 'change services or nodes');
-    return json(await act(request, parse('action', request.body)));
+    const wait = await act(request, parse('action', request.body));
+    return stream('application/json', verdictOf(request, wait));
   },
   check: async (request) => {
     requireAccess(request.token, 'operator', 'change services or nodes');
