@@ -67,6 +67,7 @@ function clientOf(fleet: Fleet, lockId = 'a') {
           undone: false,
           stays: false,
           upgrades: [],
+          answered: [],
         }),
       ),
   };
