@@ -14,6 +14,9 @@ import { isGone } from '../outage.ts';
 /** For how long a repeated command may roll back what an earlier one has changed. */
 const REPEAT_MS = 3_600_000;
 
+/** For a route that no rollback is known to repair. 0 is the version of a service's first spec. */
+const NO_VERSION = Number.MAX_SAFE_INTEGER;
+
 /** The service is gone, or the leader does not offer the call. */
 const NO_BASELINE = [Code.NOT_FOUND, Code.UNIMPLEMENTED, Code.PERMISSION_DENIED];
 
@@ -55,7 +58,7 @@ function inherited(
     if (each.serviceId !== service.id) return [];
     if (isRecent && mayReturnTo(each)) return { ...each, earlier: true };
     const answersNow = now.some(({ route }) => route === each.route);
-    return answersNow ? [] : { ...each, earlier: true, specVersion: 0 };
+    return answersNow ? [] : { ...each, earlier: true, specVersion: NO_VERSION };
   });
 }
 
@@ -70,7 +73,12 @@ function ofLastSuccess(
     checks.some(({ route, status, error }) => route === name && status === 503 && error === '');
   return answered
     .filter(({ serviceId }) => serviceId === id)
-    .map((each) => ({ ...each, specVersion: 0, earlier: true, closed: isClosed(each.route) }));
+    .map((each) => ({
+      ...each,
+      specVersion: NO_VERSION,
+      earlier: true,
+      closed: isClosed(each.route),
+    }));
 }
 
 /** Undefined if no entry node is up, or none answers. */
