@@ -121,6 +121,7 @@ for (const variant of VARIANTS) {
         subtest.diagnostic(`${failures.length} requests failed`);
         if (release !== 'erring') assert.deepEqual(failures, []);
         const lines = output
+          .replace(/(?<=last log lines.*:\n)(?: {4}.*\n)+/, '')
           .trimEnd()
           .split('\n')
           .filter(
