@@ -278,9 +278,9 @@ test('[PRV22] a broken preview holds up no patch, and is in neither its plan nor
 });
 
 /** Resolves with what the command has printed. */
-async function drainN2(site: Site, timeoutMs = 120_000): Promise<string> {
+async function drainN2(site: Site, timeoutMs = 120_000, yes = false): Promise<string> {
   const terminal = new FakeTerminal();
-  const options = { nodeId: 'n2', name: 'n2', leaveVolumes: false, detach: false, yes: false };
+  const options = { nodeId: 'n2', name: 'n2', leaveVolumes: false, detach: false, yes };
   await site.cluster.during(
     drain(site.connect(direct), terminal, { ...options, quiet: true, timeoutMs }),
   );
@@ -293,6 +293,39 @@ test('[PRV22] a drain mentions a broken preview, and neither needs consent nor f
   assert.match(printed, /^Note: service pr_cache stops and waits/m);
   assert.doesNotMatch(printed, /Warning/);
   assert.deepEqual([drainedIn(site), site.homeOf('pr_data') === 'n2'], [['n2'], false]);
+});
+
+const SHOP: Layout = {
+  servers: [CURRENT, CURRENT, CURRENT],
+  stacks: {
+    s: {
+      services: { db: { volumes: ['data'] }, web: { dependsOn: ['db'] } },
+      volumes: { data: {} },
+      home: 'n2',
+    },
+  },
+};
+
+test('[SVC122] [SVC125] a drain and a patch fail, and stop nothing, if no other node can start the tasks', async () => {
+  for (const command of [drainN2, patch]) {
+    using site = await new Site(SHOP).open();
+    for (const id of ['n1', 'n3']) site.server(id).engine.rejection = 'No such image: web';
+    const where = () => ['s_db', 's_web'].map((name) => site.cluster.where(name));
+    assert.deepEqual(where(), [['n2'], ['n2']]);
+    await assert.rejects(command(site), /No such image|cannot start/);
+    await site.cluster.pass(60);
+    assert.deepEqual(where(), [['n2'], ['n2']]);
+  }
+});
+
+test('[VMOV40] a move that is given up stops its task only with consent', async () => {
+  for (const yes of [false, true]) {
+    using site = await new Site(SHOP).open();
+    for (const runner of site.cluster.others()) runner.failure = () => 'no space left on device';
+    await assert.rejects(drainN2(site, 300_000, yes), yes ? /Its tasks wait/ : /keep running/);
+    await site.cluster.pass(60);
+    assert.deepEqual(site.cluster.where('s_db'), yes ? [] : ['n2']);
+  }
 });
 
 const WITH_PREVIEW: Layout = {

@@ -137,6 +137,9 @@ test('[DRN1] [DRN2] [DRN3] each service moves, waits or ends as the leader has s
     assert.deepEqual(snapshot(), before);
 
     await drain(request);
+    const kept = effects.filter(({ cause }) => cause.includes('cannot move'));
+    for (const { service } of kept) assert.deepEqual(cluster.where(service), ['n1'], service);
+    if (kept.length > 0) await drain({ leaveVolumes: true });
     const down = Object.keys(services).filter((name) => cluster.where(name).length === 0);
     const stopping = effects.filter(({ fate }) => fate !== MOVES);
     assert.deepEqual(stopping.map(({ service }) => service).toSorted(), down.toSorted());

@@ -56,7 +56,7 @@ test('[VMOV5] [VMOV40] a task runs on its drained node while its data is copied'
   assert.notEqual(cluster.home(), home);
 });
 
-test('[VMOV2] [VMOV40] three failed moves end a drain with the reason; until then the task returns to its node', async () => {
+test('[VMOV2] [VMOV40] three failed moves end a drain with the reason, and the task returns to its node', async () => {
   const cluster = await MovingCluster.withDb();
   const others = cluster.others();
   for (const runner of others)
@@ -74,10 +74,10 @@ test('[VMOV2] [VMOV40] three failed moves end a drain with the reason; until the
     others.map(({ directories }) => directories.size),
     [0, 0],
   );
-  assert.deepEqual(cluster.where(), []);
+  assert.deepEqual(cluster.where(), [home.engine.id]);
   assert.match(
-    cluster.errorOf(),
-    /\(drained\).*It cannot move: 3 moves failed, the last because node n\d reported: no space left on device$/,
+    cluster.record().outcome?.error ?? '',
+    /^3 moves failed, the last because node n\d reported: no space left on device$/,
   );
 
   for (const runner of others) runner.failure = () => undefined;
@@ -96,18 +96,19 @@ test('[VMOV40] [VMOV6] a volume that no node can take says why for each, and mov
   b.abilities = { ...able, rootOwner: '100000:100000' };
   for (const runner of [a, b]) runner.revive();
   await cluster.pass(10);
-  await drained(cluster);
+  const home = await drained(cluster);
   await cluster.pass(10);
-  assert.deepEqual(cluster.where(), []);
+  assert.deepEqual(cluster.where(), [home.engine.id]);
+  const error = cluster.record().outcome?.error ?? '';
   for (const reason of [
     'has no rsync',
     'has another userns-remap setting',
     'does not meet the placement rules of service db',
   ])
-    assert.ok(cluster.errorOf().includes(reason), cluster.errorOf());
+    assert.ok(error.includes(reason), error);
   a.abilities = able;
   a.revive();
-  await cluster.until('db runs again', () => cluster.where().length > 0);
+  await cluster.until('db has moved', () => cluster.where().includes(a.engine.id));
   assert.equal(cluster.home(), a);
 });
 

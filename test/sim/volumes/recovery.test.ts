@@ -339,8 +339,9 @@ test('[VMOV12] a drain tries the next node after a move went back, and gives up 
     await cluster.pass(400);
     const good = others.find(({ engine }) => engine.rejection === '');
     assert.equal(cluster.home(), good ?? home);
-    assert.deepEqual(cluster.where(), good === undefined ? [] : [good.engine.id]);
-    if (good === undefined) assert.match(cluster.errorOf(), /3 moves failed.*no such device/);
+    assert.deepEqual(cluster.where(), [(good ?? home).engine.id]);
+    if (good === undefined)
+      assert.match(cluster.record().outcome?.error ?? '', /3 moves failed.*no such device/);
   }
 });
 

@@ -67,7 +67,7 @@ async function evacuate(
       ...options,
       leaveVolumes: false,
       detach: false,
-      yes: true,
+      yes: force,
       force,
     });
   }

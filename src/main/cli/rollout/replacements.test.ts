@@ -15,7 +15,7 @@ const task = (state: TaskState, err = '', seconds = 2): Task =>
     status: { state, err },
   });
 
-test('[SVC125] a drain waits for replacements that start, and warns of those that cannot', () => {
+test('[SVC125] a drain waits for replacements that start, and names those that cannot', () => {
   const crash = task(FAILED, 'exit 1');
   const cases: [Task[], atMs: number, warning: RegExp][] = [
     [[task(RUNNING)], 61_000, /^$/],
@@ -27,6 +27,6 @@ test('[SVC125] a drain waits for replacements that start, and warns of those tha
     const replacements = new Replacements([task(RUNNING, '', 1)]);
     for (const ms of [0, 60_000]) assert.ok(!replacements.observe([task(STARTING)], ms));
     assert.ok(replacements.observe(tasks, atMs));
-    assert.match(replacements.warnings.join(), warning);
+    assert.match(replacements.unready.map(({ text }) => text).join(), warning);
   }
 });

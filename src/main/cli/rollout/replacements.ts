@@ -1,5 +1,6 @@
 /** Follows the tasks that replace the replicas of a drained node (SVC125). */
 import { skeinCommand } from '../../../shared/client/diagnosis/diagnosis.ts';
+import { MOVE_FAILED } from '../../../shared/model/placement/rebalance.ts';
 import { firstAwaited, taskCause } from '../../../shared/model/tasks/task-cause.ts';
 import { isServing, isUp } from '../../../shared/model/tasks/task-condition.ts';
 import { millisOf } from '../../../shared/model/time.ts';
@@ -10,13 +11,12 @@ import { TaskState } from '../../../shared/wire/gen/types.ts';
 const WAIT_MS = { blocked: 3000, total: 600_000 } as const;
 const FAILURES_MAX = 3;
 
-type Unready = { readonly name: string; readonly cause: string; readonly isBlocked: boolean };
+type Unready = { readonly old: Task; readonly cause: string; readonly isBlocked: boolean };
 
 const slotOf = ({ serviceId, slot }: Task): string => `${serviceId}.${slot}`;
 
 /** @param tasks of the old task's slot */
 function unreadyAfter(old: Task, tasks: readonly Task[]): Unready[] {
-  const { name } = old.serviceAnnotations;
   const next = tasks.find(({ desiredState }) => desiredState <= TaskState.RUNNING);
   if (next !== undefined && isServing(next, undefined)) return [];
   const failed = tasks.filter(
@@ -26,7 +26,7 @@ function unreadyAfter(old: Task, tasks: readonly Task[]): Unready[] {
       millisOf(meta.createdAt) > millisOf(old.meta.createdAt),
   );
   if (next === undefined || failed.length >= FAILURES_MAX)
-    return failed.slice(-1).map(({ status }) => ({ name, cause: status.err, isBlocked: true }));
+    return failed.slice(-1).map(({ status }) => ({ old, cause: status.err, isBlocked: true }));
   const { status } = next;
   const hasNoNode = status.state < TaskState.ASSIGNED && status.err !== '';
   const code = taskCause(status);
@@ -34,12 +34,14 @@ function unreadyAfter(old: Task, tasks: readonly Task[]): Unready[] {
   if (hasNoNode && (code === 'volume-wait' || code === 'directory-wait')) return [];
   const isBlocked =
     hasNoNode || status.state > TaskState.RUNNING || firstAwaited(status) !== undefined;
-  return [{ name, cause: status.err || 'it is still starting', isBlocked }];
+  return [{ old, cause: status.err || 'it is still starting', isBlocked }];
 }
 
 export class Replacements {
   readonly serviceIds: readonly string[];
   readonly #replicas: readonly Task[];
+  /** By slot, the IDs of the tasks that were seen. The leader removes a failed replacement. */
+  readonly #seen = new Map<string, Set<string>>();
   #unready: readonly Unready[] = [];
   #sinceMs: number | undefined;
   #startingAtMs: number | undefined;
@@ -67,13 +69,30 @@ export class Replacements {
     );
   }
 
-  get warnings(): string[] {
-    const causes = new Map(this.#unready.map(({ name, cause }) => [name, cause]));
-    return Array.from(
-      causes,
-      ([name, cause]) =>
-        `the drain has stopped a task of service ${name}, and its replacement is not ready: ${cause}. ` +
-        `To follow it: ${skeinCommand('service', 'ps', name)}`,
+  /** The replicas that still run on the node because their replacements keep failing. Call it repeatedly. */
+  kept(tasks: readonly Task[]): Task[] {
+    const wanted = tasks.filter(({ desiredState }) => desiredState <= TaskState.RUNNING);
+    for (const task of wanted) this.#seen.getOrInsert(slotOf(task), new Set()).add(task.id);
+    return wanted.filter(
+      (task) =>
+        task.status.message.startsWith(MOVE_FAILED) &&
+        this.#replicas.some(({ id }) => id === task.id) &&
+        (this.#seen.get(slotOf(task))?.size ?? 0) > 1 + FAILURES_MAX,
     );
   }
+
+  /** One for each service with a replacement that is not ready. */
+  get unready(): { readonly old: Task; readonly text: string }[] {
+    const byService = new Map(this.#unready.map((each) => [each.old.serviceId, each]));
+    return Array.from(byService.values(), ({ old, cause }) => {
+      const { name } = old.serviceAnnotations;
+      const text =
+        `the drain has stopped a task of service ${name}, and its replacement is not ready: ${cause}. ` +
+        `To follow it: ${skeinCommand('service', 'ps', name)}`;
+      return { old, text };
+    });
+  }
 }
+
+export const keptText = ({ serviceAnnotations, status }: Task): string =>
+  `a task of service ${serviceAnnotations.name} keeps running there, and ${status.message}`;

@@ -3,6 +3,7 @@ import { withAllTitles } from '../../../shared/model/data/volume-titles.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import { hasClientCode } from '../../../shared/client/errors.ts';
 import { Code, unless } from '../../../shared/rpc/errors.ts';
+import type { Service } from '../../../shared/wire/gen/objects.ts';
 import { NodeSpecAvailability } from '../../../shared/wire/gen/specs.ts';
 import { NodeStatusState, TaskState } from '../../../shared/wire/gen/types.ts';
 import { VolumeMode, VolumeRecordState } from '../../../shared/wire/gen/volume_records.ts';
@@ -16,7 +17,11 @@ import { drainRecords } from '../dns/wait.ts';
 import { drainNode } from '../../../shared/client/operator.ts';
 import { checkChange, textsOf, warningsAmong } from '../../../shared/client/consequences/check.ts';
 import { allVolumes } from '../../../shared/client/data-notes.ts';
-import { Replacements } from '../rollout/replacements.ts';
+import { boundServices } from '../../../shared/client/consequences/facts.ts';
+import { withRouteBaselines } from '../../../shared/client/rollout/route-baseline.ts';
+import { isServing } from '../../../shared/model/tasks/task-condition.ts';
+import { stackOf } from '../../../shared/stack/labels.ts';
+import { keptText, Replacements } from '../rollout/replacements.ts';
 import { confirm } from '../confirm.ts';
 import { requireRole } from '../require-role.ts';
 import { readOrdinary } from '../without-previews.ts';
@@ -26,7 +31,7 @@ export type DrainOptions = WaitFlags & {
   readonly name: string;
   readonly leaveVolumes: boolean;
   readonly detach: boolean;
-  /** Consent to the outage of services that no other node can run. */
+  /** Consent to the outage of services that no other node can run, or whose volumes cannot move. */
   readonly yes: boolean;
   /** Data that stays behind is not an error. */
   readonly force?: boolean;
@@ -40,6 +45,8 @@ type DrainCheck = {
   readonly notes: string;
   /** Why tasks would wait for the node, or why the leader cannot say. */
   readonly waits: readonly string[];
+  /** The services with a task that would wait or end. */
+  readonly stopping: readonly string[];
   /** The services whose outage needs consent. */
   readonly outages: readonly string[];
   /** An error for each service that cannot run until the node is active again. */
@@ -64,6 +71,9 @@ export async function checkDrain(
     waits: found.flatMap(({ code, text }) =>
       code === 'waits' || code === 'unknown-effects' ? text : [],
     ),
+    stopping: found.flatMap(({ code, service }) =>
+      code === 'waits' || code === 'ends' ? service : [],
+    ),
     outages: [
       ...new Set(
         found.flatMap(({ dangerous, code, service }) =>
@@ -76,8 +86,7 @@ export async function checkDrain(
 }
 
 export function refuseDrain(name: string, causes: readonly string[]): void {
-  if (causes.length > 0)
-    throw combined(causes.map((cause) => new CommandError(`cannot drain node ${name}: ${cause}`)));
+  throwAll(causes.map((cause) => new CommandError(`cannot drain node ${name}: ${cause}`)));
 }
 
 export async function drain(
@@ -86,7 +95,11 @@ export async function drain(
   options: DrainOptions,
 ): Promise<void> {
   const { nodeId, name, leaveVolumes, detach, force = false } = options;
-  const { refusals, notes, outages, stranded } = await checkDrain(cluster, nodeId, leaveVolumes);
+  const { refusals, notes, stopping, outages, stranded } = await checkDrain(
+    cluster,
+    nodeId,
+    leaveVolumes,
+  );
   if (!force) refuseDrain(name, refusals);
   terminal.err(notes);
   if (outages.length > 0)
@@ -97,6 +110,17 @@ export async function drain(
   const listed = await allVolumes(cluster);
   const { tasks } = await cluster.control.ListTasks({ filters: { nodeIds: [nodeId] } });
   const isOrdinary = await readOrdinary(cluster);
+  const replacements = new Replacements(tasks.filter(isOrdinary.task));
+  const ofPreviews = new Replacements(tasks.filter((task) => !isOrdinary.task(task)));
+  const { services } = await cluster.control.ListServices({});
+  // The other services of a stack may need the one that the drain is known to stop.
+  const excused = new Set(
+    services.filter(({ spec }) => stopping.includes(spec.annotations.name)).map(partOf),
+  );
+  const judged = services.filter(
+    (each) => replacements.serviceIds.includes(each.id) && !excused.has(partOf(each)),
+  );
+  const targets = detach || force ? [] : await withRouteBaselines(cluster, judged);
   const drained = await unless(Code.UNIMPLEMENTED, cluster.volumes.Drain({ nodeId, leaveVolumes }));
   // A Docker Engine as leader moves no volumes.
   if (drained === undefined) await drainNode(cluster, nodeId);
@@ -107,44 +131,85 @@ export async function drain(
   // A preview's data gets the time to leave, but its tasks need not start on the new home.
   const isAwaited = (volume: NamedVolume): boolean =>
     isPending(volume, nodeId) && (isOrdinary.volume(volume) || volume.record?.trial === undefined);
-  const settled = ids.length === 0 ? [] : await watch.volumes(ids, isAwaited);
+  const keptTasks = async (): Promise<CommandError[]> =>
+    replacements
+      .kept(await tasksOf(cluster, replacements))
+      .map(
+        (task) => new CommandError(`cannot drain node ${name}: ${keptText(task)}. ${wayOut(name)}`),
+      );
+  // A volume moves only after the tasks that depend on its service have left.
+  const requireProgress = async (): Promise<void> => throwAll(await keptTasks());
+  const settled = ids.length === 0 ? [] : await watch.volumes(ids, isAwaited, requireProgress);
   const volumes = settled.filter(isOrdinary.volume);
-  const replacements = new Replacements(tasks.filter(isOrdinary.task));
-  const ofPreviews = new Replacements(tasks.filter((task) => !isOrdinary.task(task)));
-  await watch.until(() => isEmpty(cluster, nodeId, name));
-  if (!force) await watch.services(volumes.filter((volume) => !hasStayed(volume, nodeId)));
+  const stayed = volumes.filter((volume) => hasStayed(volume, nodeId));
+  const hasConsent =
+    options.yes || stayed.flatMap(boundServices).every((each) => outages.includes(each));
+  const failures = stayed.map(
+    (volume) => new CommandError(withAllTitles(failureOf(volume, hasConsent), listed)),
+  );
+  if (!hasConsent) throwAll(failures);
+  // The leader stops no task for a move that it has given up.
+  if (settled.some((volume) => hasStayed(volume, nodeId) && volume.record?.outcome?.gaveUp))
+    await cluster.volumes.Drain({ nodeId, leaveVolumes: true });
+  let kept: CommandError[] = [];
+  await watch.until(
+    async () => (await isEmpty(cluster, nodeId, name)) || (kept = await keptTasks()).length > 0,
+  );
+  failures.push(...kept);
+  if (!force && kept.length > 0) throwAll(failures);
+  if (!force) await watch.services(volumes.filter((volume) => !stayed.includes(volume)));
   if (!force) await awaitReplacements(cluster, watch, replacements);
-  terminal.err(warningsOf(replacements.warnings));
-  const failures = volumes
-    .filter((volume) => hasStayed(volume, nodeId))
-    .map((volume) => new CommandError(withAllTitles(failureOf(volume), listed)));
+  for (const { old, text } of replacements.unready)
+    if (judged.some(({ id }) => id === old.serviceId)) failures.push(new CommandError(text));
+    else terminal.err(warningsOf([text]));
   failures.push(...stranded.map((text) => new CommandError(text)));
+  if (failures.length === 0) {
+    // A replica that was failing before the drain is not its concern.
+    const unready = (await tasksOf(cluster, replacements)).filter(
+      (task) => task.desiredState <= TaskState.RUNNING && !isServing(task, undefined),
+    );
+    await watch.running(
+      targets.filter(
+        ({ id, baseline }) => baseline && unready.every(({ serviceId }) => serviceId !== id),
+      ),
+    );
+  }
   failures.push(
     ...(await drainRecords(cluster, nodeId, { terminal, quiet: options.quiet }, watch)),
   );
   terminal.err(warningsOf(lostStandbyWarnings(listed, await allVolumes(cluster), nodeId)));
   // Previews are last, so that they use up no time that anything else needs (PRV22).
   if (!force) await awaitReplacements(cluster, watch, ofPreviews).catch(unlessTimedOut);
-  terminal.err(warningsOf(ofPreviews.warnings.map((note) => ({ note }))));
+  terminal.err(warningsOf(ofPreviews.unready.map(({ text }) => ({ note: text }))));
   if (force) terminal.err(warningsOf(failures.map(({ message }) => message)));
-  else if (failures.length > 0) throw combined(failures);
+  else throwAll(failures);
 }
+
+function throwAll(failures: readonly CommandError[]): void {
+  if (failures.length > 0) throw combined(failures);
+}
+
+const partOf = (service: Service): string => stackOf(service) ?? service.id;
+
+const wayOut = (hostname: string): string =>
+  `Fix that and drain the node again, or make it active: skein node update --availability active ${hostname}`;
+
+const tasksOf = async ({ control }: Cluster, { serviceIds }: Replacements) =>
+  serviceIds.length === 0 ? [] : (await control.ListTasks({ filters: { serviceIds } })).tasks;
 
 function unlessTimedOut(error: unknown): void {
   if (!hasClientCode(error, 'timeout')) throw error;
 }
 
 async function awaitReplacements(
-  { control, clock }: Cluster,
+  cluster: Cluster,
   watch: VolumeWatch,
   replacements: Replacements,
 ): Promise<void> {
-  const { serviceIds } = replacements;
-  if (serviceIds.length === 0) return;
-  await watch.until(async () => {
-    const { tasks } = await control.ListTasks({ filters: { serviceIds } });
-    return replacements.observe(tasks, clock.nowMs());
-  });
+  if (replacements.serviceIds.length === 0) return;
+  await watch.until(async () =>
+    replacements.observe(await tasksOf(cluster, replacements), cluster.clock.nowMs()),
+  );
 }
 
 const isLeaving = ({ nodeIds, mode, record }: NamedVolume, nodeId: string): boolean =>
@@ -165,16 +230,17 @@ function isPending(volume: NamedVolume, nodeId: string): boolean {
   return isDrained && outcome?.gaveUp !== true && staysDuringDrain !== true;
 }
 
-function failureOf({ name, hostname, status, record }: NamedVolume): string {
+function failureOf({ name, hostname, status, record }: NamedVolume, isLeft: boolean): string {
   const error = record?.outcome?.error ?? '';
   const cause =
     status === NamedVolumeStatus.NODE_DOWN
       ? `node ${hostname} is down`
       : error || 'it was left on its node';
-  return (
-    `cannot move volume ${name}: ${cause}. Its tasks wait. Fix that and drain the node again, or make ` +
-    `it active: skein node update --availability active ${hostname}`
-  );
+  const fate =
+    isLeft || status === NamedVolumeStatus.NODE_DOWN
+      ? 'wait'
+      : 'keep running there; --leave-volumes stops them';
+  return `cannot move volume ${name}: ${cause}. Its tasks ${fate}. ${wayOut(hostname)}`;
 }
 
 /** A node that is down reports nothing more. */

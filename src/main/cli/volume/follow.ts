@@ -22,7 +22,7 @@ import { CommandError } from '../command-error.ts';
 import { wrap } from '../present/table.ts';
 import { progressOn } from '../rollout/progress.ts';
 import type { Terminal } from '../terminal/terminal.ts';
-import { untilInterrupted, waitForServices } from '../rollout/wait.ts';
+import { untilInterrupted, waitForServices, type WaitOptions } from '../rollout/wait.ts';
 import { boundServices } from '../../../shared/client/consequences/facts.ts';
 import { resuming } from '../../../shared/client/deploy/apply/resume.ts';
 import { volumeTitle } from '../../../shared/model/data/volume-titles.ts';
@@ -91,13 +91,15 @@ export class VolumeWatch {
   volumes(
     ids: readonly string[],
     isPending: (volume: NamedVolume) => boolean,
+    whilePending?: () => Promise<void>,
   ): Promise<readonly NamedVolume[]> {
-    return this.#matching(({ id }) => ids.includes(id), isPending);
+    return this.#matching(({ id }) => ids.includes(id), isPending, whilePending);
   }
 
   async #matching(
     matches: (volume: NamedVolume) => boolean,
     isPending: (volume: NamedVolume) => boolean,
+    whilePending?: () => Promise<void>,
   ): Promise<readonly NamedVolume[]> {
     let volumes: readonly NamedVolume[] = [];
     let isOver = false;
@@ -106,6 +108,7 @@ export class VolumeWatch {
       volumes = all.volumes.filter(matches);
       // An answer may come after a timeout.
       if (!this.#isQuiet && !isOver) this.#show(volumes.filter(isPending));
+      if (volumes.some(isPending)) await whilePending?.();
       return !volumes.some(isPending);
     }).finally(() => {
       isOver = true;
@@ -140,12 +143,14 @@ export class VolumeWatch {
     const waited = services
       .filter(({ spec }) => spec.mode?.case === 'replicated' && !isAbandoned(spec))
       .map(({ id, spec }) => ({ id, name: spec.annotations.name, acceptsRollback: true }));
+    await waitForServices(this.#cluster, waited, this.options);
+  }
+
+  /** For a wait for services, with the time that is left now. */
+  get options(): WaitOptions {
     const leftMs = Math.max(1, this.#deadlineMs - this.#cluster.clock.nowMs());
     const progress = progressOn(this.#terminal, this.#isQuiet);
-    await waitForServices(this.#cluster, waited, {
-      timeoutMs: leftMs === Infinity ? 0 : leftMs,
-      progress,
-    });
+    return { timeoutMs: leftMs === Infinity ? 0 : leftMs, progress };
   }
 
   /** Waits until the operation has ended for all its volumes, and returns them. @throws CommandError if one has failed */

@@ -15,8 +15,8 @@ export class NodeDrainCommand extends ClientCommand {
     'Sets the availability to drain. A task with a volume in mode follow runs until its data has been ' +
     'copied. The drain is refused if the other nodes have no room for the volumes. ' +
     'It asks first if a service would be down because no other node can run it, and needs --yes for that in a script. ' +
-    'If a volume cannot move for another reason, its task stops and waits, and the command fails with the reason. ' +
-    'The same applies to a task that is pinned by a bind mount.';
+    'If a volume cannot move for another reason, the command fails, and its task keeps running unless you have consented. ' +
+    'It also fails if a replacement does not become ready, or if a task that is pinned by a bind mount has to wait.';
 
   static override examples = [
     '<%= config.bin %> <%= command.id %> worker-1',

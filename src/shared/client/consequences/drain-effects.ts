@@ -4,6 +4,7 @@ import { skeinCommand } from '../diagnosis/diagnosis.ts';
 import type { Finding } from './facts.ts';
 
 export const ONE_OFF = 'it is a one-off task';
+export const CANNOT_MOVE = 'cannot move: ';
 
 export function endText({ service, isJob, cause }: ServiceEffect, subject: string): string {
   if (cause === ONE_OFF) return `${subject} interrupts the one-off task ${service}`;
@@ -18,6 +19,9 @@ export const isIdle = ({ taskIds }: ServiceEffect): boolean => taskIds.length ==
 
 export function waitText(effect: ServiceEffect, hostname: string): string {
   const { service, isDown, isJob, cause } = effect;
+  // Its task stops only with consent.
+  if (!isIdle(effect) && cause.includes(CANNOT_MOVE))
+    return `service ${service} cannot leave node ${hostname}: ${cause}`;
   const what = isIdle(effect)
     ? `${isJob ? 'job' : 'service'} ${service} cannot ${isJob ? 'run' : 'start'}`
     : `${isDown ? '' : 'a task of '}service ${service} stops and waits`;

@@ -72,7 +72,13 @@ test('[PAT6] a drain waits only briefly for a replacement whose stack has a task
   const baseline = baselineOf(SERVING);
   const obstacle = (state: State, isPatient: boolean) =>
     drainObstacle(
-      { node: state.nodes[0] ?? assert.fail(), baseline, failedBefore: new Set(), isPatient },
+      {
+        node: state.nodes[0] ?? assert.fail(),
+        baseline,
+        failedBefore: new Set(),
+        kept: [],
+        isPatient,
+      },
       state,
     );
   assert.match(obstacle(SERVING, true)?.why ?? '', /has not stopped/);

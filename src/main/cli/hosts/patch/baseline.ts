@@ -1,4 +1,5 @@
 /** What served before a server was taken out, and whether it does so again (PAT5, PAT6). Pure. */
+import { keptText } from '../../rollout/replacements.ts';
 import { nodeName } from '../../../../shared/client/diagnosis/diagnosis.ts';
 import { isJob } from '../../../../shared/model/checks/service-checks.ts';
 import { isFailoverReady } from '../../../../shared/model/data/volume-failover.ts';
@@ -166,6 +167,8 @@ export type Drain = {
   readonly baseline: Baseline;
   /** The IDs of the tasks that had failed before it began. */
   readonly failedBefore: ReadonlySet<string>;
+  /** The tasks that stay on the node because their replacements keep failing. */
+  readonly kept: readonly Task[];
   /** Whether it still waits for replacements that may depend on a service that is down. */
   readonly isPatient: boolean;
 };
@@ -202,6 +205,9 @@ export function drainObstacle(drain: Drain, state: State): DrainObstacle | undef
   const mayStay = new Set(
     state.services.flatMap(({ id, spec }) => (excused.has(id) && startsFirst(spec) ? id : [])),
   );
+  for (const task of drain.kept)
+    if (!mayStay.has(task.serviceId))
+      obstacles.push({ why: keptText(task), isFinal: !drain.isPatient });
   const left = tasksOn(state, drain.node).find(({ serviceId }) => !mayStay.has(serviceId));
   if (left !== undefined) {
     const why = `a task of service ${left.serviceAnnotations.name} has not stopped`;

@@ -15,6 +15,7 @@ import type { NamedVolume } from '../../../../shared/wire/gen/volumes.ts';
 import { asCommandError, CommandError, ExitCode } from '../../command-error.ts';
 import { whyQuorumNeeds } from '../../restart-quorum.ts';
 import type { Report } from '../survey.ts';
+import { Replacements } from '../../rollout/replacements.ts';
 import {
   type Baseline,
   baselineOf,
@@ -304,6 +305,7 @@ class ServerPatch implements Disposable {
     if (this.#restore !== undefined)
       await this.#waits.poll(failure, () => this.#control.beginDrain(node.id));
     const failedBefore = new Set(before.tasks.filter(hasFailed).map(({ id }) => id));
+    const replacements = new Replacements(before.tasks.filter(({ nodeId }) => nodeId === node.id));
     const startMs = clock.nowMs();
     await this.#waits.untilStable(failure, (state) => {
       const refusal = (cause: string) => new CommandError(`cannot drain ${this.#name}: ${cause}`);
@@ -314,7 +316,8 @@ class ServerPatch implements Disposable {
       // An earlier run's installation may have broken the node, which then reports nothing more.
       if (whyNodeWorse([], state, node) !== undefined && this.#step.progress) return undefined;
       const isPatient = clock.nowMs() - startMs < PATIENCE_MS;
-      const obstacle = drainObstacle({ node, baseline, failedBefore, isPatient }, state);
+      const kept = replacements.kept(state.tasks);
+      const obstacle = drainObstacle({ node, baseline, failedBefore, kept, isPatient }, state);
       if (obstacle?.isFinal === true) throw refusal(obstacle.why);
       return obstacle?.why;
     });

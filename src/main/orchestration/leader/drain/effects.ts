@@ -1,5 +1,5 @@
 /** Takes a node out in a dry run, and says what becomes of each of its tasks (DRN1 to DRN3, DRN5). */
-import { ONE_OFF } from '../../../../shared/client/consequences/drain-effects.ts';
+import { CANNOT_MOVE, ONE_OFF } from '../../../../shared/client/consequences/drain-effects.ts';
 import { isSticky, modeName } from '../../../../shared/model/data/volumes.ts';
 import { NODE_MESSAGE } from '../../../../shared/model/nodes/node-status.ts';
 import { isRun } from '../../../../shared/model/services/runs.ts';
@@ -105,8 +105,7 @@ function moveVolumes(
   const undecided: TaskRow[] = [];
   for (const { id } of volumesOn(tx, volumeRecords.all(tx), node.id)) {
     const volume = volumeOf(tx, id);
-    if (causeToMove(tx, volume) !== VolumeOperationCause.DRAIN || volume.value.outcome?.gaveUp)
-      continue;
+    if (causeToMove(tx, volume) !== VolumeOperationCause.DRAIN) continue;
     const group = volumesOn(tx, groupOf(tx, volume), node.id);
     const problem = whyImmovable(tx, group);
     const route = problem === undefined ? routeAmong(run, group) : { problem, isBrief: false };
@@ -116,7 +115,9 @@ function moveVolumes(
     } else if (route.isBrief) undecided.push(...tasksMovingWith(tx, group));
     else {
       const outcome = VolumeOutcome.create({ error: route.problem, gaveUp: true });
-      for (const each of group) volumeRecords.update(tx, each.id, { ...each.value, outcome });
+      // The answer is for a user who consents to leaving it.
+      for (const each of group)
+        volumeRecords.update(tx, each.id, { ...each.value, outcome, staysDuringDrain: true });
     }
   }
   return new Set(undecided.map(({ id }) => id));
@@ -130,7 +131,7 @@ function volumeWait(view: View, { volumes }: Pick<Leaving, 'volumes'>): Wait | u
   });
   if (record === undefined) return undefined;
   const why = record.outcome?.gaveUp
-    ? `cannot move: ${record.outcome.error}`
+    ? `${CANNOT_MOVE}${record.outcome.error}`
     : `is on this node (mode ${modeName(record.mode)})`;
   return { cause: `volume ${record.name} ${why}`, isTied: true };
 }

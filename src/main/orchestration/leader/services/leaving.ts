@@ -4,6 +4,7 @@ import { isDrained, isWanted } from '../../../../shared/model/states.ts';
 import { isServing } from '../../../../shared/model/tasks/task-condition.ts';
 import type { Service } from '../../../../shared/wire/gen/objects.ts';
 import type { TaskRow, View } from '../../../cluster/store/view.ts';
+import { isOfPreview } from '../../../workloads/previews/stored.ts';
 import { hostGroupOf } from '../../../workloads/volumes/host-groups.ts';
 import type { Leaving, Order } from './core/move.ts';
 import type { Rules } from './core/rules.ts';
@@ -30,9 +31,9 @@ export function leavingIn(view: View, slot: Slot, predecessors: Predecessors): L
   // Skip a task whose volumes are being moved, or that must share a host with other services. It
   // changes node together with those volumes or services.
   if (volumes?.outlastsDrain(row) === true || volumes?.mustStop(row) === true) return undefined;
-  if (hostGroupOf(view, service).length > 1 || mustStopFirst(view, service, [row]))
-    return undefined;
+  if (hostGroupOf(view, service).length > 1) return undefined;
   const order = (): Order | undefined => {
+    if (mustStopFirst(view, service, [row])) return { startsFirst: false };
     const asInUpdate = predecessors.orderOf(slot, row, node);
     const waits =
       asInUpdate?.startsFirst === false &&
@@ -40,7 +41,7 @@ export function leavingIn(view: View, slot: Slot, predecessors: Predecessors): L
       awaitsOtherReplica(view, row);
     return waits ? undefined : asInUpdate;
   };
-  return { row, order };
+  return { row, order, isExpendable: isOfPreview(view, service) };
 }
 
 /** Whether to wait for another replica: none serves on an undrained node yet, but one may soon. */

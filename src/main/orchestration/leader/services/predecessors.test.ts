@@ -413,12 +413,49 @@ test('[SVC95] a start-first service keeps serving during a drain, despite an ele
   }
 });
 
-test('[SVC122] a drain empties the node even if the replacement task fails or finds no node', async () => {
-  for (const hasSpare of [true, false]) {
-    const { fleet, old, next } = await draining(API, {}, hasSpare);
-    if (hasSpare) fleet.endTask(next, TaskState.FAILED);
-    await fleet.pass(60_000);
-    assert.deepEqual([fleet.wanted.length, fleet.wanted.includes(old)], [1, false]);
+test('[SVC122] a drain empties the node if the replacement finds no node', async () => {
+  const { fleet, old } = await draining(API, {}, false);
+  await fleet.pass(60_000);
+  assert.deepEqual([fleet.wanted.length, fleet.wanted.includes(old)], [1, false]);
+});
+
+test('[SVC95] [SVC122] a task outlasts replacements that cannot get their image, until one can or its node is down', async () => {
+  const mounts = [{ type: MountType.BIND, source: '/srv', target: '/data' }];
+  for (const variant of [{}, PULLED, { container: { mounts } }])
+    for (const ending of ['repair', 'down']) {
+      const fleet = await running(API, variant);
+      const old = fleet.wanted[0]!;
+      fleet.addNode('n2');
+      fleet.rejects = ({ nodeId }) => nodeId === 'n2';
+      fleet.setNode('n1', NodeStatusState.READY, DRAIN);
+      await fleet.pass(300_000);
+      fleet.begin();
+      await fleet.pass(600_000);
+      assert.deepEqual([fleet.running(), fleet.wanted.includes(old)], [1, true], fleet.print());
+      if (ending === 'repair') fleet.rejects = () => false;
+      else fleet.setNode('n1', NodeStatusState.DOWN, DRAIN);
+      await fleet.pass(ending === 'repair' ? 60_000 : 100);
+      assert.deepEqual([fleet.wanted.length, fleet.wanted.includes(old)], [1, false], ending);
+    }
+});
+
+test('[SVC95] a task that stops first never runs beside its replacement, after a slow pull or a cancelled drain', async () => {
+  for (const availability of [DRAIN, ACTIVE]) {
+    const fleet = await running(API, PULLED);
+    const old = fleet.wanted[0]!;
+    fleet.addNode('n2');
+    fleet.prepares = false;
+    fleet.setNode('n1', NodeStatusState.READY, DRAIN);
+    await fleet.pass(300_000);
+    assert.deepEqual([fleet.wanted.length, fleet.running()], [2, 1]);
+    fleet.setNode('n1', NodeStatusState.READY, availability);
+    fleet.prepares = true;
+    fleet.wake();
+    for (let step = 0; step < 200; step += 1) {
+      await fleet.pass(100);
+      assert.ok(fleet.running() <= 1, fleet.print());
+    }
+    assert.deepEqual([fleet.running(), fleet.wanted.includes(old)], [1, availability === ACTIVE]);
   }
 });
 
@@ -439,6 +476,7 @@ test('[SVC124] a drain of a stop-first service keeps one replica running, and ne
 
 test('[SVC124] a drain stops the replica that it kept running if the replacements of the others find no node', async () => {
   const { fleet } = await draining(CACHE, { ...PULLED, mode: replicated(2n) }, false);
+  await fleet.pass(20_000);
   assert.equal(fleet.running(), 0, fleet.print());
 });
 

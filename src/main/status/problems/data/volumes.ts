@@ -253,6 +253,9 @@ function* ofHome(view: View, volume: Volume, nowMs: number): Iterable<Finding> {
   yield { code: 'failover-pending', sinceMs: changedMs, reason, command: inspect };
 }
 
+const KEPT_BY_DRAIN =
+  'Its tasks stay on the drained node. Drain it again, with --leave-volumes to stop them, or make it active';
+
 function* ofMoves(view: View, volume: Volume, nowMs: number): Iterable<Finding> {
   const { value: record } = volume;
   const { name, operation, outcome } = record;
@@ -270,7 +273,8 @@ function* ofMoves(view: View, volume: Volume, nowMs: number): Iterable<Finding> 
       outcome.cause === VolumeOperationCause.USER
         ? nowMs - sinceMs < RECENT_MS
         : causeToMove(view, volume) !== undefined;
-    const reason = `cannot ${operationVerb(outcome)} the volume: ${outcome.error}`;
+    const advice = outcome.cause === VolumeOperationCause.DRAIN ? `. ${KEPT_BY_DRAIN}` : '';
+    const reason = `cannot ${operationVerb(outcome)} the volume: ${outcome.error}${advice}`;
     if (isListed) yield { code: 'move-failed', sinceMs, reason, command };
   }
 }

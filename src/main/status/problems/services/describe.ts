@@ -139,6 +139,12 @@ function wordsOf(subject: Subject, { code, taskId, failure }: Finding): Words {
   const row = view.tasks.get(taskId);
   const logs = skeinCommand('logs', '--previous', service.spec.annotations.name);
   const words = row && diagnosed(row, view);
+  const node = view.nodes.get(row?.nodeId ?? '');
+  if (code === 'move-failed' && node !== undefined)
+    return {
+      reason: `a task keeps running on the drained node ${nodeName(node)}, and ${row?.message}. Correct that, or end the drain`,
+      command: skeinCommand('node', 'update', '--availability', 'active', nodeName(node)),
+    };
   if (failure !== undefined) {
     const reason =
       words?.reason ?? (failure.err || 'the task exits with code 0 soon after it starts');

@@ -2,7 +2,8 @@
 import { serverRunMs } from '../../../../shared/model/services/default-restart.ts';
 import type { ProblemCode } from '../../../../shared/model/monitoring/problems.ts';
 import { stopGraceOf } from '../../../../shared/model/services/service-defaults.ts';
-import { hasEnded, isLive, isWanted } from '../../../../shared/model/states.ts';
+import { MOVE_FAILED } from '../../../../shared/model/placement/rebalance.ts';
+import { hasEnded, isDrained, isLive, isWanted } from '../../../../shared/model/states.ts';
 import { durationMs, millisOf } from '../../../../shared/model/time.ts';
 import type { Node } from '../../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
@@ -101,7 +102,15 @@ export function isSuspect(row: TaskRow, isOnDownNode: boolean): boolean {
 export function judgeSlot(state: SlotState): Verdict {
   const slot = attemptsOf(state);
   if (slot === undefined || (state.rules.isJob && state.rules.isStopped)) return {};
-  const { head, nowMs } = slot;
+  const { head, rows, nodeOf, nowMs } = slot;
+  const kept = rows.find(
+    (row) =>
+      isDrained(nodeOf(row)) && isServing(row, nodeOf(row)) && row.message.startsWith(MOVE_FAILED),
+  );
+  if (kept !== undefined) {
+    const sinceMs = state.previous?.sinceMs ?? nowMs;
+    return { finding: { code: 'move-failed', sinceMs, taskId: kept.id } };
+  }
   const lost = onDownNode(slot);
   const wait = isLive(head) && lost?.taskId !== head.id ? waitOf(slot) : undefined;
   if (wait !== undefined && wait.dueMs <= nowMs) return { finding: wait.finding };

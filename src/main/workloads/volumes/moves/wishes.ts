@@ -106,6 +106,6 @@ export function isHomeExcluded(view: View, volume: Volume): boolean {
 export const mayMove = (record: VolumeRecord): boolean =>
   follows(record) && !record.staysDuringDrain && record.outcome?.gaveUp !== true;
 
-/** Whether the volume's tasks run on its drained home, because it is about to move or is being copied. */
+/** Whether the volume's tasks run on its drained home. A move that is given up does not stop them (VMOV40). */
 export const outlastsDrain = (view: View, record: VolumeRecord): boolean =>
-  mayMove(record) && !isHalted(record) && isHomeDrained(view, record);
+  follows(record) && !record.staysDuringDrain && !isHalted(record) && isHomeDrained(view, record);

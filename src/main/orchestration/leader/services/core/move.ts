@@ -3,7 +3,8 @@
  * chooses that node itself, and a drain leaves the choice to the scheduler (SVC95).
  *
  * The old task stops only when the new task has passed the monitor period. If the new task does not
- * get that far, it is removed, and the slot is as it was before.
+ * get that far, it is removed, and the slot is as it was before. A drain also moves a task that must
+ * stop first: that one stops once the new task is prepared, and so has its image.
  *
  * A move's only state is a label on the new task with the old task's ID, so a new leader can
  * continue it.
@@ -16,17 +17,21 @@ import { NodeStatusState, TaskState } from '../../../../../shared/wire/gen/types
 import type { TaskRow } from '../../../../cluster/store/view.ts';
 import { monitorEndsAtMs } from './monitor-period.ts';
 import type { Rules } from './rules.ts';
-import { findsNoNode, isLost } from './tasks.ts';
+import { findsNoNode, isLost, lastReportMs } from './tasks.ts';
 
 /** How long a move's new task may take, from its creation, to get a node and to run. */
 const DEADLINE_MS = { placed: 60_000, running: 600_000 } as const;
 
 /** How long a drain keeps the old task while the new task waits for a node or a dependency. */
 const DRAIN_WAIT_MS = { node: 10_000, dependency: 60_000 } as const;
+/** How long a drain keeps a failed new task before it tries another. */
+const RETRY_MS = 5000;
 
 /** A running task on a drained node that may stay until its replacement serves. */
 export type Leaving = {
   readonly row: TaskRow;
+  /** Whether it stops although its replacement fails, as a preview's task does. */
+  readonly isExpendable: boolean;
   /**
    * Returns whether the replacement starts first, and which ports it must serve. Returns undefined
    * while the drain must wait: for the node to report the task's ports, or for another replica to
@@ -67,32 +72,65 @@ export function moveIn(rows: readonly TaskRow[]): Move | undefined {
   return undefined;
 }
 
+/**
+ * Finds a drain's move of a task that stops first. Its new task has no label, so that nothing starts
+ * it beside the old one if the drain ends.
+ */
+export function stopFirstMoveIn(
+  {
+    rows,
+    leaving,
+    nodeOf,
+  }: Pick<MoveContext, 'leaving' | 'nodeOf'> & { readonly rows: readonly TaskRow[] },
+  rules: Rules,
+): Move | undefined {
+  const old = leaving?.row;
+  if (old === undefined || !rules.isFresh(old, nodeOf(old))) return undefined;
+  const next = rows.find((row) => row.desiredState === TaskState.READY);
+  return next && { next, old };
+}
+
 export type MoveContext = {
   readonly rules: Rules;
   readonly nodeOf: (row: TaskRow) => Node | undefined;
   /** The dependency that a new task must wait for, as a message; empty if there is none. */
   readonly obstacle: string;
   readonly leaving?: Leaving | undefined;
+  readonly stopsLater?: ((row: TaskRow) => boolean) | undefined;
   readonly ledSinceMs: number;
   readonly nowMs: number;
 };
 
 export type MoveStep =
   | { readonly kind: 'wait' | 'start' | 'finish' }
-  | { readonly kind: 'withdraw'; readonly cause: string };
+  /** `retry` is a drain's: it removes the new task too, but keeps the old one and tries again. */
+  | { readonly kind: 'withdraw' | 'retry'; readonly cause: string };
 
 export function nextStepOf({ next, old }: Move, context: MoveContext): MoveStep {
-  const { rules, nodeOf, obstacle, ledSinceMs, nowMs } = context;
-  const isDrain = old !== undefined && context.leaving?.row.id === old.id;
-  const cause = failureOf(next, context) ?? (isDrain ? delayOf(next, context) : undefined);
+  const { rules, nodeOf, obstacle, leaving, ledSinceMs, nowMs } = context;
+  const isDrain = old !== undefined && leaving?.row.id === old.id;
+  const node = nodeOf(next);
+  const failure = failureOf(next, context);
+  if (isDrain && failure !== undefined) {
+    const wasTried = next.nodeId !== '' && !leaving.isExpendable;
+    if (wasTried && hasEnded(next) && nowMs < lastReportMs(next) + RETRY_MS)
+      return { kind: 'wait' };
+    if (wasTried || hasLostNode(next, node) || !rules.isFresh(next, node))
+      return { kind: 'retry', cause: failure };
+  }
+  const cause = failure ?? (isDrain ? delayOf(next, context) : undefined);
   if (cause !== undefined) return { kind: 'withdraw', cause };
   const runs = next.state === TaskState.RUNNING;
   if (old === undefined || hasEnded(old) || (isLost(nodeOf(old)) && !isDrain)) {
     return runs ? { kind: 'finish' } : { kind: 'withdraw', cause: 'the old task was lost first' };
   }
   if (!rules.isFresh(old, nodeOf(old))) return { kind: 'withdraw', cause: UPDATED };
-  if (next.desiredState < TaskState.RUNNING) return { kind: obstacle === '' ? 'start' : 'wait' };
-  const node = nodeOf(next);
+  if (next.desiredState < TaskState.RUNNING) {
+    if (!isDrain || leaving.order()?.startsFirst === true)
+      return { kind: obstacle === '' ? 'start' : 'wait' };
+    const mayStop = leaving.order() !== undefined && context.stopsLater?.(old) !== true;
+    return { kind: mayStop && next.state >= TaskState.READY ? 'finish' : 'wait' };
+  }
   if (!runs || node?.status.state !== NodeStatusState.READY) return { kind: 'wait' };
   const monitorEndMs = monitorEndsAtMs(next, node, { ...rules, ledSinceMs, nowMs });
   return { kind: monitorEndMs <= nowMs ? 'finish' : 'wait' };
@@ -116,7 +154,7 @@ function failureOf(next: TaskRow, context: MoveContext): string | undefined {
   return undefined;
 }
 
-export const hasLostNode = (next: TaskRow, node: Node | undefined): boolean =>
+const hasLostNode = (next: TaskRow, node: Node | undefined): boolean =>
   next.nodeId !== '' && (isDead(node) || isLost(node));
 
 /**
