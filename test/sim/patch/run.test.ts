@@ -307,12 +307,20 @@ const SHOP: Layout = {
 };
 
 test('[SVC122] [SVC125] a drain and a patch fail, and stop nothing, if no other node can start the tasks', async () => {
-  for (const command of [drainN2, patch]) {
-    using site = await new Site(SHOP).open();
+  const stateless: Layout = {
+    ...SHOP,
+    stacks: { s: { services: { db: {}, web: {} }, home: 'n2' } },
+  };
+  for (const [command, layout] of [
+    [drainN2, SHOP],
+    [drainN2, stateless],
+    [patch, stateless],
+  ] as const) {
+    using site = await new Site(layout).open();
     for (const id of ['n1', 'n3']) site.server(id).engine.rejection = 'No such image: web';
     const where = () => ['s_db', 's_web'].map((name) => site.cluster.where(name));
     assert.deepEqual(where(), [['n2'], ['n2']]);
-    await assert.rejects(command(site), /No such image|cannot start/);
+    await assert.rejects(command(site), /keeps running there, .*No such image/);
     await site.cluster.pass(60);
     assert.deepEqual(where(), [['n2'], ['n2']]);
   }
@@ -321,7 +329,8 @@ test('[SVC122] [SVC125] a drain and a patch fail, and stop nothing, if no other 
 test('[VMOV40] a move that is given up stops its task only with consent', async () => {
   for (const yes of [false, true]) {
     using site = await new Site(SHOP).open();
-    for (const runner of site.cluster.others()) runner.failure = () => 'no space left on device';
+    for (const runner of ['n1', 'n3'].map((id) => site.cluster.runner(id)))
+      runner.failure = () => 'no space left on device';
     await assert.rejects(drainN2(site, 300_000, yes), yes ? /Its tasks wait/ : /keep running/);
     await site.cluster.pass(60);
     assert.deepEqual(site.cluster.where('s_db'), yes ? [] : ['n2']);

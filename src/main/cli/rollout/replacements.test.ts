@@ -27,6 +27,12 @@ test('[SVC125] a drain waits for replacements that start, and names those that c
     const replacements = new Replacements([task(RUNNING, '', 1)]);
     for (const ms of [0, 60_000]) assert.ok(!replacements.observe([task(STARTING)], ms));
     assert.ok(replacements.observe(tasks, atMs));
-    assert.match(replacements.unready.map(({ text }) => text).join(), warning);
+    assert.match(
+      replacements
+        .unready([])
+        .map(({ text }) => text)
+        .join(),
+      warning,
+    );
   }
 });

@@ -1,17 +1,23 @@
 /** Follows the tasks that replace the replicas of a drained node (SVC125). */
 import { skeinCommand } from '../../../shared/client/diagnosis/diagnosis.ts';
+import { storePullHint } from '../../../shared/model/images/stored-images.ts';
 import { MOVE_FAILED } from '../../../shared/model/placement/rebalance.ts';
 import { firstAwaited, taskCause } from '../../../shared/model/tasks/task-cause.ts';
 import { isServing, isUp } from '../../../shared/model/tasks/task-condition.ts';
 import { millisOf } from '../../../shared/model/time.ts';
-import type { Task } from '../../../shared/wire/gen/objects.ts';
+import type { Node, Task } from '../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../shared/wire/gen/types.ts';
 
 /** How long the wait lasts after the last task was seen starting, and in all. */
 const WAIT_MS = { blocked: 3000, total: 600_000 } as const;
 const FAILURES_MAX = 3;
 
-type Unready = { readonly old: Task; readonly cause: string; readonly isBlocked: boolean };
+type Unready = {
+  readonly old: Task;
+  readonly nodeId?: string;
+  readonly cause: string;
+  readonly isBlocked: boolean;
+};
 
 const slotOf = ({ serviceId, slot }: Task): string => `${serviceId}.${slot}`;
 
@@ -26,7 +32,9 @@ function unreadyAfter(old: Task, tasks: readonly Task[]): Unready[] {
       millisOf(meta.createdAt) > millisOf(old.meta.createdAt),
   );
   if (next === undefined || failed.length >= FAILURES_MAX)
-    return failed.slice(-1).map(({ status }) => ({ old, cause: status.err, isBlocked: true }));
+    return failed
+      .slice(-1)
+      .map(({ status, nodeId }) => ({ old, nodeId, cause: status.err, isBlocked: true }));
   const { status } = next;
   const hasNoNode = status.state < TaskState.ASSIGNED && status.err !== '';
   const code = taskCause(status);
@@ -82,12 +90,16 @@ export class Replacements {
   }
 
   /** One for each service with a replacement that is not ready. */
-  get unready(): { readonly old: Task; readonly text: string }[] {
+  unready(nodes: readonly Node[]): { readonly old: Task; readonly text: string }[] {
     const byService = new Map(this.#unready.map((each) => [each.old.serviceId, each]));
-    return Array.from(byService.values(), ({ old, cause }) => {
+    return Array.from(byService.values(), ({ old, cause, nodeId }) => {
+      const hint = storePullHint(
+        cause,
+        nodes.find(({ id }) => id === nodeId),
+      );
       const { name } = old.serviceAnnotations;
       const text =
-        `the drain has stopped a task of service ${name}, and its replacement is not ready: ${cause}. ` +
+        `the drain has stopped a task of service ${name}, and its replacement is not ready: ${cause}${hint}. ` +
         `To follow it: ${skeinCommand('service', 'ps', name)}`;
       return { old, text };
     });

@@ -159,7 +159,8 @@ export async function drain(
   if (!force && kept.length > 0) throwAll(failures);
   if (!force) await watch.services(volumes.filter((volume) => !stayed.includes(volume)));
   if (!force) await awaitReplacements(cluster, watch, replacements);
-  for (const { old, text } of replacements.unready)
+  const { nodes } = await cluster.control.ListNodes({});
+  for (const { old, text } of replacements.unready(nodes))
     if (judged.some(({ id }) => id === old.serviceId)) failures.push(new CommandError(text));
     else terminal.err(warningsOf([text]));
   failures.push(...stranded.map((text) => new CommandError(text)));
@@ -180,7 +181,7 @@ export async function drain(
   terminal.err(warningsOf(lostStandbyWarnings(listed, await allVolumes(cluster), nodeId)));
   // Previews are last, so that they use up no time that anything else needs (PRV22).
   if (!force) await awaitReplacements(cluster, watch, ofPreviews).catch(unlessTimedOut);
-  terminal.err(warningsOf(ofPreviews.unready.map(({ text }) => ({ note: text }))));
+  terminal.err(warningsOf(ofPreviews.unready(nodes).map(({ text }) => ({ note: text }))));
   if (force) terminal.err(warningsOf(failures.map(({ message }) => message)));
   else throwAll(failures);
 }

@@ -1,4 +1,5 @@
 /** Why a task does not run. */
+import { storePullHint } from '../../model/images/stored-images.ts';
 import { hasFailedDisk } from '../../model/nodes/engine-outage.ts';
 import { isHeld, isRestarting, isTimedOut, isUnresponsive } from '../../model/nodes/node-status.ts';
 import type { Node, Task } from '../../wire/gen/objects.ts';
@@ -52,7 +53,7 @@ export function diagnoseTask(task: Task, node?: Node): Diagnosis | undefined {
   return {
     code,
     object: taskObject(task),
-    message: taskError(task),
+    message: taskError(task) + storePullHint(task.status.err, node),
     command: commandFor(code, task),
   };
 }

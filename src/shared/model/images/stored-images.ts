@@ -1,6 +1,8 @@
 /** Names and limits of the images that managers store (docs/deploy/images.md). */
+import type { Node } from '../../wire/gen/objects.ts';
 import type { ClusterSpec, TaskSpec } from '../../wire/gen/specs.ts';
 import { parseImageReference } from './image-reference.ts';
+import { isEngineNode } from '../nodes/engines.ts';
 import { hasRuntime } from '../nodes/node-fit.ts';
 import type { Plugin } from '../nodes/plugins.ts';
 import { LABELS } from '../labels/table.ts';
@@ -35,6 +37,12 @@ export const IMAGE_ENDPOINT_PLUGIN: Plugin = { type: FACTS.images, name: 'store'
 
 /** A node label, which the leader sets on a Docker Engine whose companion serves stored images. */
 export const IMAGE_ENDPOINT_LABEL = LABELS.imageEndpoint.key;
+
+/** What to add to a task's error: a Docker Engine node does not report why its pull has failed. */
+export const storePullHint = (err: string, node: Node | undefined): string =>
+  node !== undefined && isEngineNode(node) && err.includes(`No such image: ${IMAGE_STORE.domain}/`)
+    ? '; if that node\'s daemon.json has "insecure-registries", add 127.0.0.0/8 to them'
+    : '';
 
 /** Only nodes that run containers need their images. */
 export const canGetStoredImages = (

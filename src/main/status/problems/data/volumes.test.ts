@@ -318,7 +318,10 @@ test('[PRB15] a stuck move is a problem, and so is a failed one for an hour or w
   await becomes(NodeSpecAvailability.DRAIN);
   const cause = VolumeOperationCause.DRAIN;
   await lab.record({ outcome: { at: lab.now, error: 'no space', cause, gaveUp: true } });
-  assert.deepEqual(await lab.after(600), failed);
+  assert.match(
+    (await lab.after(600)).join(),
+    /^move-failed: cannot move the volume: no space\. Its tasks stay .* make it active$/,
+  );
   await becomes(NodeSpecAvailability.ACTIVE);
   assert.deepEqual(await lab.after(0), []);
 });

@@ -362,6 +362,25 @@ test('[PRB3] [PRB7] tasks without a node have the diagnosis, and the same start 
   assert.match(fleet.only.reason, /the global service has no task/);
 });
 
+test('[SVC122] a task that a drain cannot move is a problem until the drain ends', async () => {
+  const fleet = new Watched();
+  const annotations = { labels: { 'com.skein.defaults': 'compose' } };
+  await fleet.deploy('app', { ...replicas(1), annotations }, 5000);
+  const nodeId = fleet.store.head((view) => view.tasks.byService('web'))[0]?.nodeId ?? '';
+  fleet.addNode('spare');
+  fleet.rejects = (row) => row.nodeId !== nodeId;
+  fleet.setNode(nodeId, NodeStatusState.READY, DRAIN);
+  await fleet.pass(120_000);
+  assert.match(
+    fleet.only.reason,
+    /^a task keeps running on the drained node .* the new task ended/,
+  );
+  assert.match(fleet.only.command, /--availability active/);
+  fleet.setNode(nodeId, NodeStatusState.READY, ACTIVE);
+  await fleet.pass(10_000);
+  assert.deepEqual(fleet.seen, ['', 'move-failed web', '']);
+});
+
 test('[PRB3] a task that does not become healthy, or has an error, waits', async () => {
   const fleet = new Watched();
   await fleet.deploy('late 700000', replicas(1), 590_000);

@@ -9,6 +9,7 @@
  * A move's only state is a label on the new task with the old task's ID, so a new leader can
  * continue it.
  */
+import { storePullHint } from '../../../../../shared/model/images/stored-images.ts';
 import { MOVED_FROM_LABEL } from '../../../../../shared/model/placement/rebalance.ts';
 import type { Succession } from '../../../../../shared/model/services/succession.ts';
 import { hasEnded, isDead, isWanted } from '../../../../../shared/model/states.ts';
@@ -141,7 +142,8 @@ const UPDATED = 'the service was updated';
 function failureOf(next: TaskRow, context: MoveContext): string | undefined {
   const { rules, nodeOf, obstacle, nowMs } = context;
   const node = nodeOf(next);
-  if (hasEnded(next)) return `the new task ended${detail(next.err)}`;
+  if (hasEnded(next))
+    return `the new task ended${detail(next.err)}${storePullHint(next.err, node)}`;
   if (hasLostNode(next, node)) return 'the node of the new task is down or drained';
   if (!rules.isFresh(next, node)) return UPDATED;
   const ageMs = nowMs - next.createdAtMs;
