@@ -148,7 +148,7 @@ const drain: Omit<Change, 'outcomes'> = {
   action: { verb: 'drain', node: 'm1' },
   call: (cluster, _, options) => library.drainNode(cluster, 'node1', options),
   absent: { ...NO_FILE, ...NO_FIELD },
-  says: /stops and waits|stays behind|without (?:its|the|that) data/,
+  says: /stops and waits|cannot leave node|stays behind|without (?:its|the|that) data/,
   unrelated: /moves to another node$|the leader cannot say/,
 };
 

@@ -3,9 +3,13 @@ import { withAllTitles } from '../../../shared/model/data/volume-titles.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import { hasClientCode } from '../../../shared/client/errors.ts';
 import { Code, unless } from '../../../shared/rpc/errors.ts';
-import type { Service } from '../../../shared/wire/gen/objects.ts';
+import type { Service, Task } from '../../../shared/wire/gen/objects.ts';
 import { NodeSpecAvailability } from '../../../shared/wire/gen/specs.ts';
-import { NodeStatusState, TaskState } from '../../../shared/wire/gen/types.ts';
+import {
+  NodeStatusState,
+  TaskState,
+  UpdateStatusUpdateState,
+} from '../../../shared/wire/gen/types.ts';
 import { VolumeMode, VolumeRecordState } from '../../../shared/wire/gen/volume_records.ts';
 import { type NamedVolume, NamedVolumeStatus } from '../../../shared/wire/gen/volumes.ts';
 import { combined, CommandError } from '../command-error.ts';
@@ -18,10 +22,12 @@ import { drainNode } from '../../../shared/client/operator.ts';
 import { checkChange, textsOf, warningsAmong } from '../../../shared/client/consequences/check.ts';
 import { allVolumes } from '../../../shared/client/data-notes.ts';
 import { boundServices } from '../../../shared/client/consequences/facts.ts';
-import { withRouteBaselines } from '../../../shared/client/rollout/route-baseline.ts';
+import { changeServices } from '../../../shared/client/rollout/change.ts';
+import { awaitedPorts } from '../../../shared/model/readiness.ts';
 import { isServing } from '../../../shared/model/tasks/task-condition.ts';
 import { stackOf } from '../../../shared/stack/labels.ts';
 import { keptText, Replacements } from '../rollout/replacements.ts';
+import { waitForServices } from '../rollout/wait.ts';
 import { confirm } from '../confirm.ts';
 import { requireRole } from '../require-role.ts';
 import { readOrdinary } from '../without-previews.ts';
@@ -107,84 +113,129 @@ export async function drain(
       options,
       `This takes down ${outages.join(', ')} until node ${name} is active again.`,
     );
+  const begin = async (): Promise<boolean> => {
+    const drained = await unless(
+      Code.UNIMPLEMENTED,
+      cluster.volumes.Drain({ nodeId, leaveVolumes }),
+    );
+    // A Docker Engine as leader moves no volumes.
+    if (drained === undefined) await drainNode(cluster, nodeId);
+    return drained !== undefined && !leaveVolumes;
+  };
+  if (detach) return void (await begin());
   const listed = await allVolumes(cluster);
   const { tasks } = await cluster.control.ListTasks({ filters: { nodeIds: [nodeId] } });
   const isOrdinary = await readOrdinary(cluster);
   const replacements = new Replacements(tasks.filter(isOrdinary.task));
   const ofPreviews = new Replacements(tasks.filter((task) => !isOrdinary.task(task)));
   const { services } = await cluster.control.ListServices({});
-  // The other services of a stack may need the one that the drain is known to stop.
+  // The other services of a stack may need one that the drain is known to stop.
   const excused = new Set(
     services.filter(({ spec }) => stopping.includes(spec.annotations.name)).map(partOf),
   );
   const judged = services.filter(
     (each) => replacements.serviceIds.includes(each.id) && !excused.has(partOf(each)),
   );
-  const targets = detach || force ? [] : await withRouteBaselines(cluster, judged);
-  const drained = await unless(Code.UNIMPLEMENTED, cluster.volumes.Drain({ nodeId, leaveVolumes }));
-  // A Docker Engine as leader moves no volumes.
-  if (drained === undefined) await drainNode(cluster, nodeId);
-  if (detach) return;
-  const own = listed.filter((volume) => isLeaving(volume, nodeId));
-  const ids = drained === undefined || leaveVolumes ? [] : own.map(({ id }) => id);
+  const serviceIds = judged.map(({ id }) => id);
   const watch = new VolumeWatch(cluster, terminal, options);
-  // A preview's data gets the time to leave, but its tasks need not start on the new home.
-  const isAwaited = (volume: NamedVolume): boolean =>
-    isPending(volume, nodeId) && (isOrdinary.volume(volume) || volume.record?.trial === undefined);
-  const keptTasks = async (): Promise<CommandError[]> =>
-    replacements
-      .kept(await tasksOf(cluster, replacements))
-      .map(
-        (task) => new CommandError(`cannot drain node ${name}: ${keptText(task)}. ${wayOut(name)}`),
-      );
-  // A volume moves only after the tasks that depend on its service have left.
-  const requireProgress = async (): Promise<void> => throwAll(await keptTasks());
-  const settled = ids.length === 0 ? [] : await watch.volumes(ids, isAwaited, requireProgress);
-  const volumes = settled.filter(isOrdinary.volume);
-  const stayed = volumes.filter((volume) => hasStayed(volume, nodeId));
-  const hasConsent =
-    options.yes || stayed.flatMap(boundServices).every((each) => outages.includes(each));
-  const failures = stayed.map(
-    (volume) => new CommandError(withAllTitles(failureOf(volume, hasConsent), listed)),
+  const failures: CommandError[] = [];
+  const store = async (): Promise<readonly Service[]> => {
+    const moving = (await begin()) ? listed : [];
+    failures.push(
+      ...(await untilEmpty(cluster, watch, {
+        ...options,
+        moving,
+        outages,
+        replacements,
+        isOrdinary: isOrdinary.volume,
+      })),
+    );
+    if (force) return [];
+    await awaitReplacements(cluster, watch, replacements);
+    const { nodes } = await cluster.control.ListNodes({});
+    for (const { old, text } of replacements.unready(nodes))
+      if (serviceIds.includes(old.serviceId)) failures.push(new CommandError(text));
+      else terminal.err(warningsOf([text]));
+    const now = await tasksOf(cluster, replacements);
+    return failures.length > 0 ? [] : judged.filter((each) => hasRouteToJudge(each, now));
+  };
+  await changeServices(
+    cluster,
+    { verb: 'move', serviceIds, store },
+    {
+      follow: (moved, rules) => waitForServices(cluster, moved, { ...watch.options, ...rules }),
+    },
   );
-  if (!hasConsent) throwAll(failures);
-  // The leader stops no task for a move that it has given up.
-  if (settled.some((volume) => hasStayed(volume, nodeId) && volume.record?.outcome?.gaveUp))
-    await cluster.volumes.Drain({ nodeId, leaveVolumes: true });
-  let kept: CommandError[] = [];
-  await watch.until(
-    async () => (await isEmpty(cluster, nodeId, name)) || (kept = await keptTasks()).length > 0,
-  );
-  failures.push(...kept);
-  if (!force && kept.length > 0) throwAll(failures);
-  if (!force) await watch.services(volumes.filter((volume) => !stayed.includes(volume)));
-  if (!force) await awaitReplacements(cluster, watch, replacements);
-  const { nodes } = await cluster.control.ListNodes({});
-  for (const { old, text } of replacements.unready(nodes))
-    if (judged.some(({ id }) => id === old.serviceId)) failures.push(new CommandError(text));
-    else terminal.err(warningsOf([text]));
   failures.push(...stranded.map((text) => new CommandError(text)));
-  if (failures.length === 0) {
-    // A replica that was failing before the drain is not its concern.
-    const unready = (await tasksOf(cluster, replacements)).filter(
-      (task) => task.desiredState <= TaskState.RUNNING && !isServing(task, undefined),
-    );
-    await watch.running(
-      targets.filter(
-        ({ id, baseline }) => baseline && unready.every(({ serviceId }) => serviceId !== id),
-      ),
-    );
-  }
   failures.push(
     ...(await drainRecords(cluster, nodeId, { terminal, quiet: options.quiet }, watch)),
   );
   terminal.err(warningsOf(lostStandbyWarnings(listed, await allVolumes(cluster), nodeId)));
   // Previews are last, so that they use up no time that anything else needs (PRV22).
   if (!force) await awaitReplacements(cluster, watch, ofPreviews).catch(unlessTimedOut);
-  terminal.err(warningsOf(ofPreviews.unready(nodes).map(({ text }) => ({ note: text }))));
+  terminal.err(warningsOf(ofPreviews.unready([]).map(({ text }) => ({ note: text }))));
   if (force) terminal.err(warningsOf(failures.map(({ message }) => message)));
   else throwAll(failures);
 }
+
+type Evacuation = DrainOptions &
+  Pick<DrainCheck, 'outages'> & {
+    /** All volumes from before the drain, or none if it moves none. */
+    readonly moving: readonly NamedVolume[];
+    readonly isOrdinary: (volume: NamedVolume) => boolean;
+    readonly replacements: Replacements;
+  };
+
+/** Returns an error for each volume that was left with consent. @throws CommandError if a task keeps running */
+async function untilEmpty(
+  cluster: Cluster,
+  watch: VolumeWatch,
+  evacuation: Evacuation,
+): Promise<CommandError[]> {
+  const { nodeId, name, yes, force, outages, moving, isOrdinary, replacements } = evacuation;
+  const ids = moving.filter((volume) => isLeaving(volume, nodeId)).map(({ id }) => id);
+  // A preview's data gets the time to leave, but its tasks need not start on the new home.
+  const isAwaited = (volume: NamedVolume): boolean =>
+    isPending(volume, nodeId) && (isOrdinary(volume) || volume.record?.trial === undefined);
+  let kept: CommandError[] = [];
+  const isStuck = async (): Promise<boolean> => {
+    kept = replacements
+      .kept(await tasksOf(cluster, replacements))
+      .map(
+        (task) => new CommandError(`cannot drain node ${name}: ${keptText(task)}. ${wayOut(name)}`),
+      );
+    return kept.length > 0;
+  };
+  // A volume moves only after the tasks that depend on its service have left.
+  const requireProgress = async (): Promise<void> => {
+    if (await isStuck()) throwAll(kept);
+  };
+  const settled = ids.length === 0 ? [] : await watch.volumes(ids, isAwaited, requireProgress);
+  const volumes = settled.filter(isOrdinary);
+  const stayed = volumes.filter((volume) => hasStayed(volume, nodeId));
+  const hasConsent = yes || stayed.flatMap(boundServices).every((each) => outages.includes(each));
+  const failures = stayed.map(
+    (volume) => new CommandError(withAllTitles(failureOf(volume, hasConsent), moving)),
+  );
+  if (!hasConsent) throwAll(failures);
+  // The leader stops no task for a move that it has given up.
+  if (settled.some((volume) => hasStayed(volume, nodeId) && volume.record?.outcome?.gaveUp))
+    await cluster.volumes.Drain({ nodeId, leaveVolumes: true });
+  await watch.until(async () => (await isEmpty(cluster, nodeId, name)) || (await isStuck()));
+  if (force) return [...failures, ...kept];
+  if (kept.length > 0) throwAll([...failures, ...kept]);
+  await watch.services(volumes.filter((volume) => !stayed.includes(volume)));
+  return failures;
+}
+
+/** A paused update, or another replica that fails, is not the drain's doing. */
+const hasRouteToJudge = ({ id, spec, updateStatus }: Service, tasks: readonly Task[]): boolean =>
+  awaitedPorts(spec.annotations.labels).length > 0 &&
+  updateStatus?.state !== UpdateStatusUpdateState.PAUSED &&
+  tasks.every(
+    (task) =>
+      task.serviceId !== id || task.desiredState > TaskState.RUNNING || isServing(task, undefined),
+  );
 
 function throwAll(failures: readonly CommandError[]): void {
   if (failures.length > 0) throw combined(failures);
