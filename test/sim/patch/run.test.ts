@@ -296,7 +296,7 @@ test('[PRV22] a drain mentions a broken preview, and neither needs consent nor f
 });
 
 const SHOP: Layout = {
-  servers: [CURRENT, CURRENT, CURRENT],
+  servers: [CURRENT, DUE, CURRENT],
   stacks: {
     s: {
       services: { db: { volumes: ['data'] }, web: { dependsOn: ['db'] } },

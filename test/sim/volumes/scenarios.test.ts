@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { drainWithVolumes } from '../../../src/main/workloads/volumes/moves/begin.ts';
 import { adopt, reset, setMode } from '../../../src/main/workloads/volumes/operations.ts';
 import { volumeRecords } from '../../../src/main/workloads/volumes/stored.ts';
 import { GUARD_OPTION } from '../../../src/shared/model/data/volume-guard.ts';
@@ -217,7 +218,7 @@ test('[VOL3] a start-first update runs beside the old task', async () => {
 test('[VOL4] a task that waits names its volume, the node and its state', async () => {
   const { cluster, pass, home, where, errorOf } = await withDb();
   const lead = `^waiting for volume data, which is on node ${home.id} `;
-  await cluster.setNode(home.id, { availability: DRAIN });
+  await cluster.write((tx) => drainWithVolumes(tx, home.id, true));
   await pass(10);
   assert.deepEqual(where(), []);
   assert.match(errorOf(), new RegExp(`${lead}\\(drained\\)`));
@@ -313,7 +314,7 @@ test('[VOL11] the slot that has the volume keeps it while the service is scaled 
   const { cluster, deploy, pass, home, where } = await withDb();
   await deploy('db', { replicas: 3 });
   assert.equal(new Set(where()).size, 3);
-  await cluster.setNode(home.id, { availability: DRAIN });
+  await cluster.write((tx) => drainWithVolumes(tx, home.id, true));
   await pass(20);
   await deploy('db', { replicas: 1 });
   assert.deepEqual(where(), [], 'the slot that stays is the one that waits for the data');
@@ -331,7 +332,7 @@ test('[VOL11] a mode that is set keeps all replicas together', async () => {
 
 test('[VOL8] a task that another leader has placed elsewhere keeps running, and the record turns loose', async () => {
   const { cluster, pass, home, other, where } = await withDb();
-  await cluster.setNode(home.id, { availability: DRAIN });
+  await cluster.write((tx) => drainWithVolumes(tx, home.id, true));
   await pass(20);
   const [waiting] = cluster.wanted('db');
   const [record] = cluster.records();
