@@ -272,9 +272,10 @@ describe('volume commands', () => {
     await run('volume:update', ['--mode', 'follow', 'warn_data']);
     assert.equal((await run('service:scale', ['-d', 'warn_db=3'])).stderr, '');
     await startTask('warn_db', 'node1');
-    const waits = /service warn_db cannot leave node m1: volume warn_data cannot move/;
-    assert.match((await run('node:update', ['--availability', 'drain', 'm1'])).stderr, waits);
+    const stays = /service warn_db cannot leave node m1: volume warn_data cannot move/;
+    assert.match((await run('node:update', ['--availability', 'drain', 'm1'])).stderr, stays);
     await run('node:update', ['--availability', 'active', 'm1']);
+    const waits = /service warn_db stops and waits until node m1 is active again: volume warn_data/;
     assert.match((await run('node:drain', ['-d', '--leave-volumes', 'm1'])).stderr, waits);
   });
 

@@ -445,9 +445,8 @@ test('[BIND15] a volume does not leave a changed state file, unless the service 
     [['./acme.json', [home]]],
   );
   await set(home, DRAIN);
-  assert.deepEqual(where(), []);
+  assert.deepEqual([where(), cluster.records()[0]?.home?.nodeId], [[home], home]);
   await set(home, ACTIVE);
-  assert.deepEqual(where(), [home]);
   await deploy('db', { ...options, labels: { [BIND_LABEL]: 'unpinned' } });
   assert.equal(whyTied(), undefined);
   assert.match(
