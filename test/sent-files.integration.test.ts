@@ -18,7 +18,7 @@ test('[REM17] [SENT8] an ignored path follows the laptop until a container write
   volume.write({ 'data/orders': 'real', 'dist/mounted': '' });
   laptop.write({ 'data/orders': 'test', 'data/seed': '2', 'data/huge': '' });
   fs.truncateSync(laptop.at('data/huge'), 2 ** 30);
-  assert.match((await laptop.deploy()).text, /nothing to change[^]*hold back.*: \.\/app\/data\n/);
+  assert.match((await laptop.deploy()).text, /no changes to apply[^]*hold back.*: \.\/app\/data\n/);
   assert.equal(volume.files()['data/orders'], 'real');
   volume.remove('data/orders');
   laptop.write({ 'dist/a': '2' });
@@ -85,12 +85,36 @@ longTest(
   },
 );
 
-const composeWith = (mounts: string): Files => ({
-  '../compose.yaml': `services: { web: { image: a, volumes: [${mounts}] } }\nvolumes: { dir-app: }`,
-});
+const WEB = { shop_web: ['./app:/app'] };
 
-for (const written of RUNS_LONG ? ['build/page', 'build/cache/a'] : ['build/page']) {
-  test(`[REM26] a changed build is dangerous after a write to ${written}, until it is mounted read-only`, async (t) => {
+type Mounts = Readonly<Record<string, readonly string[]>>;
+
+function composeWith(mounts: Mounts, volume = 'other'): Files {
+  const services = Object.fromEntries(
+    Object.entries(mounts).map(([name, volumes]) => [
+      name.replace('shop_', ''),
+      { image: 'a', volumes },
+    ]),
+  );
+  return { '../compose.yaml': JSON.stringify({ services, volumes: { [volume]: {} } }) };
+}
+
+/** The file of someone who does exactly what the danger says for this kind of path. */
+function advised(danger: string, kind: 'a build' | 'data', mounts: Mounts): Files {
+  const advice = danger.split('If it is ').find((each) => each.startsWith(kind));
+  assert.ok(advice, danger);
+  const next = { ...mounts };
+  for (const [, list = '', service = ''] of advice.matchAll(/(\[.*?\]) in (\w+)/g)) {
+    const kept = advice.includes('replace the mount') ? [] : mounts[service]!;
+    next[service] = kept.concat(JSON.parse(list));
+  }
+  return composeWith(next, /declare "(.*?):"/.exec(advice)?.[1]);
+}
+
+const HIDES_WRITES = /the new mount at \S+ in \w+ hides what containers have written there/;
+
+for (const written of RUNS_LONG ? ['build/page', 'build/uploads/a'] : ['build/page']) {
+  test(`[REM26] [CHG33] a changed build is dangerous after a write to ${written}, until it is mounted read-only`, async (t) => {
     const { laptop, volume } = await openSentLab(t);
     laptop.write({ '../.gitignore': 'build\n', 'build/page': '1' });
     laptop.commit();
@@ -102,38 +126,83 @@ for (const written of RUNS_LONG ? ['build/page', 'build/cache/a'] : ['build/page
     assert.deepEqual(harmless.dangers, []);
     const before = volume.files();
     laptop.write({ 'build/page': '2' });
-    assert.match(
-      (await laptop.deploy()).dangers.join(),
-      /your changes to \.\/app\/build\/page, .*":ro"/,
-    );
+    const refused = await laptop.deploy();
+    assert.doesNotMatch(refused.text, /up to date/);
+    const danger = refused.dangers.join();
+    assert.match(danger, /your changes to \.\/app\/build\/page, /);
     assert.deepEqual(volume.files(), before);
-    laptop.write(composeWith('"./app:/app", "./app/build:/app/build:ro"'));
-    assert.deepEqual((await laptop.deploy()).dangers, []);
+    laptop.write(advised(danger, 'a build', WEB));
+    assert.match((await laptop.deploy()).dangers.join(), HIDES_WRITES);
     laptop.write({ 'build/page': '3' });
     const { isChanged, dangers } = await laptop.deploy();
     assert.deepEqual({ isChanged, dangers }, { isChanged: true, dangers: [] });
   });
 }
 
-for (const pattern of RUNS_LONG ? ['*.log', 'logs', 'app'] : ['*.log']) {
-  test(`[REM26] a changed log under the pattern ${pattern} is dangerous, until it has the mount that the danger names`, async (t) => {
+const LOG_PATTERNS = ['app/logs/*\n!.htaccess', 'logs', 'app'];
+
+for (const pattern of RUNS_LONG ? LOG_PATTERNS : LOG_PATTERNS.slice(0, 1)) {
+  test(`[REM26] [CHG33] a changed log under ${JSON.stringify(pattern)} is dangerous, until it has the mounts that the danger names`, async (t) => {
     const { laptop, volume } = await openSentLab(t);
-    laptop.write({ '../.gitignore': pattern, 'logs/a.log': '1' });
+    const mounts = { ...WEB, shop_reader: ['./app:/in:ro'] };
+    laptop.write({ '../.gitignore': pattern, 'logs/a.log': '1', 'logs/.htaccess': '1' });
+    laptop.write(composeWith(mounts));
     laptop.commit();
     await laptop.deploy();
     volume.write({ 'logs/a.log': 'real' });
     laptop.write({ 'logs/a.log': '2' });
-    const text = (await laptop.deploy()).dangers.join();
-    const [, added, replacing] =
-      /add the mount (\{.*\})|replace the mount by (".*?")/.exec(text) ?? assert.fail(text);
-    laptop.write(composeWith(replacing ?? `"./app:/app", ${added}`));
-    for (const content of ['3', '4']) {
-      laptop.write({ 'logs/a.log': content, source: content });
-      assert.deepEqual((await laptop.deploy()).dangers, []);
-      assert.equal(volume.files()['logs/a.log'], 'real');
-    }
+    const danger = (await laptop.deploy()).dangers.join();
+    assert.match(danger, /If it is data.*\["[\w.-]+:\/in[\w/]*:ro".* in shop_reader/);
+    laptop.write(advised(danger, 'data', mounts));
+    const { dangers } = await laptop.deploy();
+    // A whole mount keeps its volume, so it hides nothing.
+    assert.equal(dangers.length, pattern === 'app' ? 0 : 2, dangers.join());
+    for (const each of dangers) assert.match(each, /stays in volume shop_dir-app/);
+    laptop.write({ 'logs/a.log': '3', 'logs/.htaccess': '2' });
+    const next = await laptop.deploy();
+    assert.deepEqual(next.dangers, []);
+    assert.equal(next.isChanged, pattern.includes('!.htaccess'));
+    assert.equal(volume.files()['logs/a.log'], 'real');
   });
 }
+
+longTest('[CHG33] a new mount asks only if the service loses a file by it', async (t) => {
+  const { laptop, volume } = await openSentLab(t);
+  laptop.write({ 'empty/.gitkeep': '', 'same/a': '1', 'logs/.htaccess': '1', 'cache/a': '1' });
+  await laptop.deploy();
+  const mounts = ['./app:/app', './app/empty:/app/empty:ro', './app/same:/app/same:ro'];
+  const dangersWith = async (...more: string[]) => {
+    laptop.write(composeWith({ shop_web: [...mounts, ...more] }));
+    return (await laptop.deploy()).dangers.join();
+  };
+  assert.equal(await dangersWith(), '');
+  assert.match(await dangersWith('other:/app/logs:ro'), /hides \.\/app\/logs\/\.htaccess\. /);
+  volume.write({ 'cache/b': 'real' });
+  assert.match(await dangersWith('other:/app/cache:ro'), HIDES_WRITES);
+  // The question has not made the path production's.
+  laptop.write({ 'cache/a': '2' });
+  await dangersWith();
+  assert.equal(volume.files()['cache/a'], '2');
+});
+
+longTest(
+  '[REM26] a deleted held-back file is dangerous, unlike one that a checkout never had',
+  async (t) => {
+    const { laptop, volume, clone } = await openSentLab(t);
+    laptop.write({ '../.gitignore': 'plugins', main: '1', 'plugins/a': '1', 'plugins/old': '1' });
+    laptop.commit();
+    await laptop.deploy();
+    volume.write({ 'plugins/cache': 'real' });
+    const other = clone();
+    assert.deepEqual((await other.deploy()).dangers, []);
+    for (const each of [other, laptop]) {
+      each.write({ 'plugins/new': '1' });
+      assert.deepEqual((await each.deploy()).dangers, []);
+    }
+    laptop.remove('plugins/old');
+    assert.match((await laptop.deploy()).dangers.join(), /changes to \.\/app\/plugins\/old, /);
+  },
+);
 
 longTest(
   "[REM20] a rollback to a clone's release restores the ignored files that ran with it",

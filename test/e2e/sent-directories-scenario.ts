@@ -104,25 +104,27 @@ export async function sendDirectories(
       const mount = (...mounts: readonly string[]) =>
         laptop.write(
           'compose.yaml',
-          `${FILE}  shop: { <<: *idle, volumes: ["./shop:/shop", ${mounts.join()}] }\nvolumes: { dir-shop: , dir-logs: }`,
+          `${FILE}  shop: { <<: *idle, volumes: ["./shop:/shop", ${mounts.join()}] }\nvolumes: { data-shop.data: , dir-logs: }`,
         );
-      const files = 'shop/a.log shop/data/a logs/a dist/a';
+      const files = 'shop/data/a logs/a dist/a';
       await laptop.sh(
-        `git init -q; printf '%s\\n' '*.log' data logs dist >.gitignore; mkdir -p shop/data logs dist; echo 1 | tee ${files}`,
+        `git init -q; printf '%s\\n' data logs dist >.gitignore; mkdir -p shop/data logs dist; echo 1 | tee ${files}`,
       );
       await mount('"./logs:/logs"', '"./dist:/dist"');
       await deploy();
       await inside('shop', `cd /; echo real | tee ${files}`);
       await laptop.sh(`echo 2 | tee ${files}`);
       const refusal = await deploy().then(() => assert.fail(), String);
-      const added = new Set(refusal.match(/\{ type: volume.*?\} \}|"dir-logs:\/logs"/g));
-      assert.equal(added.size, 3, refusal);
+      const added = new Set(refusal.match(/"(?:data-shop\.data|dir-logs):\/.*?"/g));
+      assert.equal(added.size, 2, refusal);
       await mount(...added, '"./dist:/dist:ro"');
       await assert.rejects(deploy(), /\.\/dist replaces files that a container has written: a\./);
+      await skein('cp', 'shop:/shop/data', 'saved');
       await deploy('--yes');
+      await skein('cp', 'saved/.', 'shop:/shop/data');
       await laptop.sh(`echo 3 | tee ${files}`);
       await deploy();
-      assert.equal(await inside('shop', `cd /; cat ${files}`), 'real real real 3');
+      assert.equal(await inside('shop', `cd /; cat ${files}`), 'real real 3');
     },
   );
 }

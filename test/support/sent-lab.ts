@@ -134,7 +134,9 @@ const release = (
     return {
       isChanged,
       dangers,
-      text: [terminal.stderr, ...(plan.notes ?? []), planOf(plan.changes)].join('\n'),
+      text: [terminal.stderr, ...(plan.notes ?? []), planOf(plan.changes, [], plan.dangers)].join(
+        '\n',
+      ),
     };
   });
 

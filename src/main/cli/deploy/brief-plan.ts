@@ -23,12 +23,12 @@ export const hasNewRoutes = (changes: readonly Change[]): boolean =>
 
 export function printPlan(
   terminal: Terminal,
-  { changes, databases }: Plan,
+  { changes, databases, dangers }: Plan,
   isRollback: boolean,
 ): void {
   const brief = briefOf(terminal);
-  if (brief === undefined) terminal.err(planOf(changes));
-  else if (!brief.hasFailed) terminal.err(briefPlanOf(changes, isRollback, databases));
+  if (brief === undefined) terminal.err(planOf(changes, [], dangers));
+  else if (!brief.hasFailed) terminal.err(briefPlanOf(changes, isRollback, databases, dangers));
 }
 
 /** A brief terminal keeps the notes about ignored keys until `printPlanWarnings`. */

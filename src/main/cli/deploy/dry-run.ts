@@ -66,7 +66,7 @@ export class DryRun {
     const uncompared = Array.from(this.#uncompared, ([what, names]) =>
       `${what} ${namesText([...names])}`.trim(),
     );
-    if (!isJson) return terminal.out(planOf(changes, uncompared));
+    if (!isJson) return terminal.out(planOf(changes, uncompared, plan.dangers));
     for (const change of changes)
       if (change.action !== 'unchanged') terminal.out(`${JSON.stringify(change)}\n`);
     terminal.err(printedLines(uncompared.map((text) => `Note: not compared: ${text}`)));

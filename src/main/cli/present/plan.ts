@@ -1,6 +1,6 @@
 /** Formats the changes of a deploy. */
 import { printedLines } from '../../../shared/kit/message-lines.ts';
-import { type Change, UPGRADE_LEAD } from '../../../shared/client/deploy/steps.ts';
+import { type Change, type Plan, UPGRADE_LEAD } from '../../../shared/client/deploy/steps.ts';
 import { isOrderLine } from '../../../shared/client/deploy/plan/order-line.ts';
 import type { Warning } from '../../../shared/client/consequences/check.ts';
 import { parseStoredImage } from '../../../shared/model/images/stored-images.ts';
@@ -14,11 +14,16 @@ export const summaryOf = (changes: readonly Change[]): string =>
   textOf(changes, ({ action, kind, name }) => `${kind} ${name} ${action}`);
 
 /** The changes that are planned. @param uncompared what may differ, although the plan does not show it */
-export const planOf = (changes: readonly Change[], uncompared: readonly string[] = []): string =>
+export const planOf = (
+  changes: readonly Change[],
+  uncompared: readonly string[] = [],
+  dangers: Plan['dangers'] = [],
+): string =>
   textOf(
     changes,
     ({ action, kind, name }) => (action === 'unchanged' ? '' : `${TO_DO[action]} ${kind} ${name}`),
     uncompared,
+    dangers,
   );
 
 const NAMES_SHOWN = 8;
@@ -36,6 +41,7 @@ export function briefPlanOf(
   changes: readonly Change[],
   isRollback = false,
   databases: readonly string[] = [],
+  dangers: Plan['dangers'] = [],
 ): string {
   const shown = changes
     .filter(({ action }) => action !== 'unchanged')
@@ -52,7 +58,7 @@ export function briefPlanOf(
   const alike = grouped(shown.map((each) => ({ ...each, details: each.details.map(same) })));
   const updates = alike.filter(isUpdate);
   if (updates.flatMap((each) => ['', ...withoutOrder(each)]).length <= UPDATE_LINES_MAX)
-    return planOf(alike);
+    return planOf(alike, [], dangers);
   const shortened = shown.filter(mayShorten).flatMap(({ details }) => details);
   const keys = new Set(shortened.flatMap((each) => keyOf(each) ?? []));
   const withoutKeys = shown.map((each) =>
@@ -179,12 +185,14 @@ function textOf(
   changes: readonly Change[],
   title: (change: Change) => string,
   uncompared: readonly string[] = [],
+  dangers: Plan['dangers'] = [],
 ): string {
   const shown = changes.filter(({ action }) => action !== 'unchanged');
   const isSame = shown.every(({ action }) => action === 'kept');
   const gaps = uncompared.length === 0 ? [] : [`not compared: ${uncompared.join('; ')}`];
-  const verdict =
-    gaps.length === 0
+  const verdict = dangers.some(({ code }) => code === 'held-back')
+    ? ['no changes to apply, but some of your files are held back', ...gaps].join('; ')
+    : gaps.length === 0
       ? 'nothing to change: the cluster is up to date'
       : `no changes found; ${gaps.join('')}`;
   return printedLines([

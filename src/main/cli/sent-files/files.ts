@@ -24,7 +24,7 @@ import { type BindSource, bindSources, isWithin, isWriter, placeOf } from './bin
 import { withDirectoryCopies } from './directory-copies.ts';
 import { directoryVolume } from './directory-volumes.ts';
 import { GitIgnores } from './git-ignores.ts';
-import { hiddenFileDangers } from './hidden-files.ts';
+import { hiddenFileDangers, newCoverDangers } from './hidden-files.ts';
 import { incompleteCheckout } from './incomplete-checkout.ts';
 import {
   archiveReplacement,
@@ -105,6 +105,7 @@ export async function planBinds<T extends Written>(
     binds.warnings.push(`${text}. The plan may list them as changed or unchanged`);
   }
   binds.checkNesting(sources);
+  await binds.checkCovers(sources);
   const replaced = { ...written, services: services.map((spec) => binds.replaceIn(spec)) };
   const { settings, coverage } = written.stackPolicy ?? {};
   const inheritsCopies = settings?.copies !== undefined || coverage?.expendable === true;
@@ -391,6 +392,12 @@ class Binds {
         this.dangers.push(warning('replaced', outer.uses[0]?.service ?? '', '', text));
       else this.warnings.push(text);
     }
+  }
+
+  async checkCovers(sources: readonly BindSource[]): Promise<void> {
+    const singles = [...this.#singles];
+    for (const outer of this.#asVolume)
+      this.dangers.push(...(await newCoverDangers(outer, sources, singles, this.#stored)));
   }
 
   replaceIn(spec: ServiceSpec): ServiceSpec {

@@ -5,11 +5,13 @@
 import { posix } from 'node:path';
 import { type Finding, warning } from '../../../shared/client/consequences/facts.ts';
 import { pathsIn, pathsText } from '../../../shared/client/consequences/sent-files.ts';
-import { parentOf } from '../../../shared/host/file-archive.ts';
+import { isBelowAny, parentOf } from '../../../shared/host/file-archive.ts';
 import type { SentChanges } from '../../../shared/wire/gen/consequences.ts';
-import { type BindSource, volumeKeyOf } from './bind-sources.ts';
+import { type BindSource, type BindUse, isWriter, volumeKeyOf } from './bind-sources.ts';
 import { isStateName } from './local-data.ts';
+import { isPlaceholder } from './local-files.ts';
 import type { LocalTree } from './local-tree.ts';
+import { isCovered } from './sent-files.ts';
 
 export const MOVE_DATA = 'If it is data, move your copy out of the project';
 
@@ -21,14 +23,49 @@ export const heldBackDanger = ({ uses }: BindSource, what: string): Finding =>
 const isExempt = (tree: LocalTree, path: string): boolean =>
   tree.isDatabase(path) || isStateName(path) || /(?:^|\/)__pycache__\//.test(path);
 
-/** Mounts production's data at its place, by the name of its volume. A deploy sends nothing below another mount. */
-function dataMount({ name, uses }: BindSource, path: string): string {
-  const [key, target] = [volumeKeyOf(name), posix.join(uses[0]?.target ?? '', path)];
-  const change =
-    path === ''
-      ? `replace the mount by "${key}:${target}"`
-      : `add the mount { type: volume, source: ${key}, target: ${JSON.stringify(target)}, volume: { subpath: ${JSON.stringify(path)} } }`;
-  return `${change}, and declare "${key}:" under the top-level volumes`;
+/** The mounts that each service needs which still gets this path with its directory. */
+const mountsText = (tree: LocalTree, path: string, mountsOf: (use: BindUse) => string[]): string =>
+  tree.source.uses
+    .filter((use) => !isCovered(use, path))
+    .map((use) => `${JSON.stringify(mountsOf(use))} in ${use.service}`)
+    .join(' and ');
+
+/**
+ * The changes to the Compose file that end the danger. A deploy sends nothing to a path that has another mount, and asks
+ * once if that mount hides production's files (CHG33). A `subpath` of the directory's volume would hide none, but no task
+ * starts while that path is missing, as in a new stack.
+ */
+function adviceFor(tree: LocalTree, top: string): string {
+  const readOnly = ({ target }: BindUse, path: string): string =>
+    `${tree.shown(path)}:${posix.join(target, path)}:ro`;
+  const verb = top === '' ? 'replace the mount by' : 'add the mounts';
+  const forBuild =
+    `If it is a build or a configuration, ${verb} ${mountsText(tree, top, (use) => [readOnly(use, top)])}, ` +
+    'or copy it into the image if containers must change it';
+  if (tree.isFile(top))
+    return `${forBuild}. ${MOVE_DATA}, and have the program write it to a directory with a named volume`;
+  // A whole mount keeps its volume. Inside one, a volume with such a name would count as that of a nested mount (REM14).
+  const key = volumeKeyOf(tree.shown(top)).replace(/^dir/, top === '' ? 'dir' : 'data');
+  const sourceFiles = tree.entries
+    .filter(({ kind, ignoredAs }) => kind !== 'directory' && ignoredAs === undefined)
+    .map(({ path }) => path)
+    .filter((path) => isBelowAny(path, new Set([top])) && !isPlaceholder(path));
+  const mounts = mountsText(tree, top, (use) => [
+    `${key}:${posix.join(use.target, top)}${isWriter(use) ? '' : ':ro'}`,
+    ...sourceFiles.filter((path) => !isCovered(use, path)).map((path) => readOnly(use, path)),
+  ]);
+  const forData = `If it is data, ${verb} ${mounts}, and declare "${key}:" under the top-level volumes`;
+  const takeAlong = `. That volume starts empty; "skein cp" takes production's files along`;
+  return `${forBuild}. ${forData}${top === '' ? '' : takeAlong}`;
+}
+
+/** A missing file counts as deleted only beside one that is as it was sent, because another checkout never had either. */
+function changedAmong(tree: LocalTree, sent: readonly (readonly [string, string])[]): string[] {
+  const states = sent.map(([path, digest]) => ({ path, state: tree.compare(path, digest) }));
+  const isSameCopy = states.some(({ path, state }) => state === 'same' && !isPlaceholder(path));
+  return states
+    .filter(({ state }) => state === 'changed' || (state === 'missing' && isSameCopy))
+    .map(({ path }) => path);
 }
 
 /** @param newFiles those that are held back beside a written file */
@@ -38,9 +75,12 @@ export function unsentFileDangers(
   newFiles: readonly string[],
 ): readonly Finding[] {
   const held = new Set(pathsIn(changes, 'heldBack'));
-  const changed = [...new Map(changes.flatMap(({ intact }) => Object.entries(intact)))]
-    .filter(([path, digest]) => tree.differsAt(path, digest))
-    .map(([path]) => path);
+  const topOf = (path: string): string =>
+    path === '' || held.has(path) ? path : topOf(parentOf(path));
+  const digests = new Map(changes.flatMap(({ intact }) => Object.entries(intact)));
+  const changed = Map.groupBy(digests, ([path]) => topOf(path))
+    .values()
+    .flatMap((sent) => changedAmong(tree, sent));
   const { written = [], added = [] } = Object.groupBy(newFiles, (path) =>
     held.has(path) ? 'written' : 'added',
   );
@@ -50,8 +90,6 @@ export function unsentFileDangers(
       ? []
       : [heldBackDanger(tree.source, what(pathsText(shown.toSorted())))];
   };
-  const topOf = (path: string): string =>
-    path === '' || held.has(path) ? path : topOf(parentOf(path));
   return [
     ...dangerOf(
       added,
@@ -64,8 +102,7 @@ export function unsentFileDangers(
         paths,
         (list) =>
           `your changes to ${list}, because Git ignores ${tree.shown(top)} and a container has written there. ` +
-          'If it is a build or a configuration, mount it by itself with ":ro", or copy it into the image if containers must change it. ' +
-          `If it is data, ${dataMount(tree.source, top)}`,
+          adviceFor(tree, top),
       ),
     ),
   ];

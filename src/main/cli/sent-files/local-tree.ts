@@ -99,16 +99,17 @@ export class LocalTree {
     }
   }
 
-  /** Whether this machine has a readable file with another digest at the path. */
-  differsAt(path: string, digest: string): boolean {
+  /** This machine's file beside the one that was sent. Undefined if no service would get it, or it cannot be read. */
+  compare(path: string, digest: string): 'same' | 'changed' | 'missing' | undefined {
     const at = join(this.source.path, path);
-    if (isLeftOut(this.source, path)) return false;
+    if (isLeftOut(this.source, path) || !isEntryPath(path)) return undefined;
     try {
       const stats = fs.lstatSync(at);
-      if (!isEntryPath(path) || !stats.isFile() || stats.size > ARCHIVE_LIMITS.bytes) return false;
-      return dataDigestOf(fs.readFileSync(at)).toString('hex') !== digest;
+      if (!stats.isFile() || stats.size > ARCHIVE_LIMITS.bytes) return undefined;
+      return dataDigestOf(fs.readFileSync(at)).toString('hex') === digest ? 'same' : 'changed';
     } catch (error) {
-      if (['ENOENT', 'ENOTDIR', 'EACCES'].includes(String(codeOf(error)))) return false;
+      if (['ENOENT', 'ENOTDIR'].includes(String(codeOf(error)))) return 'missing';
+      if (codeOf(error) === 'EACCES') return undefined;
       throw error;
     }
   }

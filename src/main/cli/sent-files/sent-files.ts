@@ -73,8 +73,10 @@ export function payloadsOf(
 export const isLeftOut = ({ uses, withheld }: BindSource, path: string): boolean =>
   withheld?.has(path) === true || uses.every((use) => isCovered(use, path));
 
-/** Whether another mount, secret or config of the service covers this path below the source. */
-export function isCovered({ spec, target }: BindUse, path: string): boolean {
+type Place = Pick<BindUse, 'spec' | 'target'>;
+
+/** The targets of the service's other mounts, secrets and configs inside this mount. */
+export function coversOf({ spec, target }: Place): readonly string[] {
   const { mounts, secrets, configs } = containerOf(spec);
   return [
     ...mounts.map((mount) => normalTarget(mount.target)),
@@ -82,11 +84,12 @@ export function isCovered({ spec, target }: BindUse, path: string): boolean {
     ...configs.flatMap((each) =>
       each.target?.case === 'file' ? normalTarget(each.target.value.name) : [],
     ),
-  ].some(
-    (other) =>
-      other !== target && isWithin(other, target) && isWithin(posix.join(target, path), other),
-  );
+  ].filter((other) => other !== target && isWithin(other, target));
 }
+
+/** Whether one of those covers this path below the source. */
+export const isCovered = (place: Place, path: string): boolean =>
+  coversOf(place).some((other) => isWithin(posix.join(place.target, path), other));
 
 /** It hides what the image has in the directory, as a bind mount does. */
 const emptyDirectory = (target: string): Mount =>

@@ -209,6 +209,13 @@ export class StoredBinds {
     return this.mountsOfService(service).find((each) => normalTarget(each.target) === target);
   }
 
+  /** Whether the deployed service sees this path of the source's volume through this mount. */
+  shows(source: Named, use: BindUse, path: string): boolean {
+    const spec = this.#specs.get(use.service);
+    if (spec === undefined || this.mountAt(use)?.source !== this.volumeOf(source)) return false;
+    return !isCovered({ spec, target: use.target }, path);
+  }
+
   /** The number of secrets that an earlier deploy sent for this mount. */
   sentCount(use: BindUse): number {
     const { secrets = [] } = this.#containers.get(use.service) ?? {};

@@ -107,12 +107,15 @@ export class ContainerWrites {
       ...this.#outline.flatMap(({ ignoredAs }) => ignoredAs ?? []),
     ]);
     const known = await linesOf(this.#memory);
+    // With a bare directory, a client asks what a new mount would hide. Git may track those paths.
+    const areIgnored = this.#outline.length > 1 || this.#outline[0]?.about !== undefined;
     const held = new Set<string>();
     for (const path of paths) {
       const line = JSON.stringify(path);
       if (!known.has(line) && !(await this.existAt(path))) continue;
       held.add(path);
-      if (!known.has(line)) await fs.appendFile(this.#memory, `\n${line}`, { mode: 0o600 });
+      if (areIgnored && !known.has(line))
+        await fs.appendFile(this.#memory, `\n${line}`, { mode: 0o600 });
     }
     return held;
   }
