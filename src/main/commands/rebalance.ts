@@ -14,6 +14,7 @@ import { ClientCommand } from '../cli/base-commands/client-command.ts';
 import { CommandError } from '../cli/command-error.ts';
 import { withCluster } from '../cli/connection.ts';
 import { type Column, tableOf } from '../cli/present/table.ts';
+import { moveAndCheckRoutes } from '../cli/rollout/moved-routes.ts';
 import { timeoutMsOf, untilInterrupted } from '../cli/rollout/wait.ts';
 import { warnOf } from '../../shared/client/service-writes.ts';
 import { warnOn } from '../cli/present/plan.ts';
@@ -84,7 +85,16 @@ export class RebalanceCommand extends ClientCommand {
       const actions = Array.from(moved, (service) => ({ service, verb: 'move' }));
       await warnOf(cluster, { actions }, warnOn(this.terminal));
       if (flags['dry-run']) return;
-      await untilInterrupted((signal) => this.#move(cluster, plan.moves, { timeoutMs, signal }));
+      await moveAndCheckRoutes(cluster, this.terminal, {
+        timeoutMs,
+        mayReplace: ({ spec }) => moved.has(spec.annotations.name),
+        run: async () => {
+          await untilInterrupted((signal) =>
+            this.#move(cluster, plan.moves, { timeoutMs, signal }),
+          );
+          return plan.moves.map(({ serviceId }) => serviceId);
+        },
+      });
     });
   }
 

@@ -1,6 +1,7 @@
 /** Restarts the services that mount the Docker socket, so that they get the socket of the new managers (TKO7). */
+import { RolloutError } from '../../../shared/client/deploy/failures.ts';
 import { theCluster } from '../../../shared/client/lookup.ts';
-import { followRollout } from '../../../shared/client/rollout/rollout.ts';
+import { changeServices } from '../../../shared/client/rollout/change.ts';
 import { isJob } from '../../../shared/model/checks/service-checks.ts';
 import { withLabel } from '../../../shared/model/cluster-labels.ts';
 import {
@@ -146,40 +147,40 @@ function announce(journey: Journey, services: readonly Service[], whose: string)
 export async function restartPending(journey: Journey): Promise<readonly string[]> {
   const failures: string[] = [];
   for (const id of pendingIn((await theCluster(journey.cluster.control)).spec)) {
-    const name = await forceUpdate(journey, id).catch((error: unknown) => {
-      // Docker may have accepted a spec that Skein refuses. The other services still need their socket.
-      if (!(error instanceof RpcError) || error.code !== Code.INVALID_ARGUMENT) throw error;
-      failures.push(`cannot update service ${id}: ${error.message}`);
-      return undefined;
+    const store = async (): Promise<Service[]> => {
+      const service = await forceUpdate(journey, id).catch((error: unknown) => {
+        // Docker may have accepted a spec that Skein refuses. The other services still need their socket.
+        if (!(error instanceof RpcError) || error.code !== Code.INVALID_ARGUMENT) throw error;
+        failures.push(`cannot update service ${id}: ${error.message}`);
+        return undefined;
+      });
+      // A resumed command must not restart the service again.
+      await journey.changeSpec((spec) =>
+        withPending(
+          spec,
+          pendingIn(spec).filter((each) => each !== id),
+        ),
+      );
+      if (service === undefined) return [];
+      journey.report(`Restarting ${service.spec.annotations.name}`);
+      return [service];
+    };
+    const change = { verb: 'update', serviceIds: [id], store } as const;
+    await changeServices(journey.cluster, change, journey.wait).catch((error: unknown) => {
+      if (!(error instanceof RolloutError)) throw error;
+      failures.push(error.message);
     });
-    // A resumed command must not restart the service again.
-    await journey.changeSpec((spec) =>
-      withPending(
-        spec,
-        pendingIn(spec).filter((each) => each !== id),
-      ),
-    );
-    if (name === undefined) continue;
-    journey.report(`Restarting ${name}`);
-    for await (const event of followRollout(journey.cluster, [{ id, name }], journey.wait)) {
-      if (event.type === 'failed') failures.push(event.error.message);
-    }
   }
   return failures;
 }
 
-/** Returns the service's name; undefined if it has been removed. */
-async function forceUpdate(
-  { cluster: { control } }: Journey,
-  id: string,
-): Promise<string | undefined> {
-  let name: string | undefined;
-  await retryingConflicts(async () => {
+/** Undefined if the service has been removed. */
+function forceUpdate({ cluster: { control } }: Journey, id: string): Promise<Service | undefined> {
+  return retryingConflicts(async () => {
     const [service] = (await control.ListServices({ filters: { idPrefixes: [id] } })).services;
-    name = service?.spec.annotations.name;
-    if (service === undefined) return;
+    if (service === undefined) return undefined;
     const spec = withTask(service.spec, { forceUpdate: service.spec.task.forceUpdate + 1 });
-    await control.UpdateService({ serviceId: id, serviceVersion: service.meta.version, spec });
+    const request = { serviceId: id, serviceVersion: service.meta.version, spec };
+    return (await control.UpdateService(request)).service;
   });
-  return name;
 }

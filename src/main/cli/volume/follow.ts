@@ -117,10 +117,10 @@ export class VolumeWatch {
     return volumes;
   }
 
-  /** Waits until the replicated services of these volumes run, or those of their stack if all were stopped. */
-  async services(volumes: readonly NamedVolume[]): Promise<void> {
+  /** Waits until the replicated services of these volumes run, or those of their stack if all were stopped. Returns them. */
+  async services(volumes: readonly NamedVolume[]): Promise<readonly Service[]> {
     const names = new Set(volumes.flatMap(boundServices));
-    if (names.size === 0) return;
+    if (names.size === 0) return [];
     const isWholeStack = volumes.some((volume) => otherPartsOf(volume).length > 0);
     const filters = { names: isWholeStack ? [] : [...names] };
     const list = () => this.#cluster.control.ListServices({ filters });
@@ -131,11 +131,11 @@ export class VolumeWatch {
       stacks.has(stackOf(service) ?? '') &&
       service.spec.task.restart?.condition !== RestartPolicyRestartCondition.NONE;
     const held = await resuming(this.#cluster, () => heldServiceIds(this.#cluster));
-    await this.running(
-      services.filter(
-        (service) => (users.includes(service) || wasStopped(service)) && !held.includes(service.id),
-      ),
+    const awaited = services.filter(
+      (service) => (users.includes(service) || wasStopped(service)) && !held.includes(service.id),
     );
+    await this.running(awaited);
+    return awaited;
   }
 
   /** Waits until the replicated ones of these services run. An abandoned job starts no task (SVC73). */
@@ -264,7 +264,7 @@ export type Followed = WaitFlags & {
 };
 
 /**
- * Waits until the operation has ended and the services of all its volumes run. Returns the volume as it is then.
+ * Waits until the operation has ended and the services of all its volumes run. Returns those, and the volume as it is then.
  *
  * @throws CommandError if the operation fails; ClientError `timeout` or `interrupted`
  */
@@ -272,7 +272,7 @@ export async function followOperation(
   cluster: Cluster,
   terminal: Terminal,
   followed: Followed,
-): Promise<NamedVolume> {
+): Promise<{ readonly volume: NamedVolume; readonly services: readonly Service[] }> {
   const { volumeId, operationId, waitsForServices = true, isPooled } = followed;
   const watch = new VolumeWatch(cluster, terminal, followed);
   const [volume] = await watch.volumes([volumeId], (each) => isInOperation(each, operationId));
@@ -286,9 +286,8 @@ export async function followOperation(
   requireSuccess(volume.name, outcome);
   await watch.otherParts(volume, operationId);
   if (isPooled !== undefined) await watch.requirePlace(volume, isPooled);
-  if (waitsForServices) {
-    await watch.services([volume, ...(await watch.members(operationId))]);
-    await watch.requireSameData(volume);
-  }
-  return volume;
+  if (!waitsForServices) return { volume, services: [] };
+  const services = await watch.services([volume, ...(await watch.members(operationId))]);
+  await watch.requireSameData(volume);
+  return { volume, services };
 }

@@ -10,6 +10,7 @@ import { confirm, yesFlag } from '../../cli/confirm.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { followOperation } from '../../cli/volume/follow.ts';
 import { findTrackedVolume, listVolumes, withTitledErrors } from '../../cli/volume/lookup.ts';
+import { operateOnVolumes } from '../../cli/volume/operate.ts';
 import { volumeWaitFlags } from '../../cli/volume/wait-flags.ts';
 import { timeoutMsOf } from '../../cli/rollout/wait.ts';
 import { hostDate } from '../../../shared/model/host-time.ts';
@@ -59,24 +60,20 @@ export class VolumeFailoverCommand extends ClientCommand {
       if (flags['dry-run']) return this.print(isJson ? planJson(plan) : loss);
       if (flags.yes) this.terminal.err(`${loss}\n`);
       await confirm(flags, loss);
-      const begun = await titled(() =>
-        cluster.volumes.FailOver({ ...request, dataAt: plan.dataAt }),
-      );
-      if (!flags.detach) {
-        const { operationId, uncopiedNames } = begun;
-        const wait = {
+      let begun = plan;
+      const operation = { volumes: [volume], timeoutMs, detach: flags.detach };
+      await operateOnVolumes(cluster, this.terminal, operation, async () => {
+        begun = await titled(() => cluster.volumes.FailOver({ ...request, dataAt: plan.dataAt }));
+        if (flags.detach) return [];
+        const followed = {
+          volumeId: volume.id,
+          operationId: begun.operationId,
           timeoutMs,
           quiet: flags.quiet,
-          waitsForServices: uncopiedNames.length === 0,
+          waitsForServices: begun.uncopiedNames.length === 0,
         };
-        await titled(() =>
-          followOperation(cluster, this.terminal, {
-            volumeId: volume.id,
-            operationId,
-            ...wait,
-          }),
-        );
-      }
+        return (await titled(() => followOperation(cluster, this.terminal, followed))).services;
+      });
       this.print(isJson ? planJson(begun) : args.volume);
     });
   }

@@ -9,6 +9,7 @@ import { ClientCommand } from '../../cli/base-commands/client-command.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { followOperation } from '../../cli/volume/follow.ts';
 import { findTrackedVolume, listVolumes, withTitledErrors } from '../../cli/volume/lookup.ts';
+import { operateOnVolumes } from '../../cli/volume/operate.ts';
 import { volumeWaitFlags } from '../../cli/volume/wait-flags.ts';
 import { timeoutMsOf } from '../../cli/rollout/wait.ts';
 import { warnOf } from '../../../shared/client/service-writes.ts';
@@ -55,25 +56,28 @@ export class VolumeMoveCommand extends ClientCommand {
     await withCluster(flags.socket, async (cluster) => {
       const { pool } = flags;
       await requireFeature(cluster, pool === undefined ? 'volume-moves' : 'volume-pools');
-      const { id, name, nodeIds } = await findTrackedVolume(cluster, args.volume, 'move');
+      const volume = await findTrackedVolume(cluster, args.volume, 'move');
+      const { id, name, nodeIds } = volume;
       const nodeId =
         args.node === undefined ? '' : (await findLiveNode(cluster.control, args.node)).id;
       const staysOnNode = nodeId === '' ? pool !== undefined : nodeIds.includes(nodeId);
       if (!staysOnNode) await warnOf(cluster, { movedVolumeId: id }, warnOn(this.terminal));
       const all = await listVolumes(cluster);
       const say = (text: string): void => this.terminal.err(withAllTitles(text, all));
-      const { operationId, names } = await withTitledErrors(all, () =>
-        cluster.volumes.Move({ id, nodeId, storage: storageOf(pool) }),
-      );
-      const others = names.filter((each) => each !== name);
-      if (operationId === '' && pool !== undefined)
-        say(`Volume ${name} is ${pool ? 'already' : 'not'} in a pool\n`);
-      else if (operationId === '')
-        say(`Node ${args.node ?? ''} already has the data of volume ${name}\n`);
-      else if (others.length > 0)
-        say(`Also moving ${others.join(', ')}, which must stay with it\n`);
-      if (operationId !== '' && !flags.detach)
-        await withTitledErrors(all, () =>
+      const operation = { volumes: [volume], timeoutMs, detach: flags.detach };
+      await operateOnVolumes(cluster, this.terminal, operation, async () => {
+        const { operationId, names } = await withTitledErrors(all, () =>
+          cluster.volumes.Move({ id, nodeId, storage: storageOf(pool) }),
+        );
+        const others = names.filter((each) => each !== name);
+        if (operationId === '' && pool !== undefined)
+          say(`Volume ${name} is ${pool ? 'already' : 'not'} in a pool\n`);
+        else if (operationId === '')
+          say(`Node ${args.node ?? ''} already has the data of volume ${name}\n`);
+        else if (others.length > 0)
+          say(`Also moving ${others.join(', ')}, which must stay with it\n`);
+        if (operationId === '' || flags.detach) return [];
+        const { services } = await withTitledErrors(all, () =>
           followOperation(cluster, this.terminal, {
             volumeId: id,
             operationId,
@@ -82,6 +86,8 @@ export class VolumeMoveCommand extends ClientCommand {
             quiet: flags.quiet,
           }),
         );
+        return services;
+      });
       this.print(args.volume);
     });
   }

@@ -13,6 +13,7 @@ import { withCluster } from '../../cli/connection.ts';
 import { followOperation } from '../../cli/volume/follow.ts';
 import { listVolumes } from '../../cli/volume/lookup.ts';
 import { reasonText } from '../../cli/volume/present.ts';
+import { operateOnVolumes } from '../../cli/volume/operate.ts';
 import { volumeWaitFlags } from '../../cli/volume/wait-flags.ts';
 import { timeoutMsOf } from '../../cli/rollout/wait.ts';
 import { volumeTitle } from '../../../shared/model/data/volume-titles.ts';
@@ -89,10 +90,16 @@ export class VolumeRevertCommand extends ClientCommand {
       const text = consequenceOf(found, await cluster.volumes.Revert({ ...request, dryRun: true }));
       if (flags.yes) this.terminal.err(`${text}\n`);
       await confirm(flags, text);
-      const { operationId, names } = await cluster.volumes.Revert(request);
-      const followed = { volumeId: request.id, operationId, timeoutMs, quiet: flags.quiet };
-      if (!flags.detach) await followOperation(cluster, this.terminal, followed);
-      for (const name of names) this.print(name);
+      const operation = { volumes: [found.volume], timeoutMs, detach: flags.detach };
+      await operateOnVolumes(cluster, this.terminal, operation, async () => {
+        const { operationId, names } = await cluster.volumes.Revert(request);
+        const followed = { volumeId: request.id, operationId, timeoutMs, quiet: flags.quiet };
+        const result = flags.detach
+          ? undefined
+          : await followOperation(cluster, this.terminal, followed);
+        for (const name of names) this.print(name);
+        return result?.services ?? [];
+      });
     });
   }
 }
