@@ -258,6 +258,39 @@ async function compareCheckout(seed: number): Promise<'same' | 'refused' | 'inva
   return 'same';
 }
 
+/** Imports a file that a service reads with `env_file`. The shell, the service or its other env file may have a name too. */
+async function compareEnvFile(seed: number): Promise<'same' | 'refused' | 'invalid'> {
+  const [dice, stack] = [new Dice(seed), `service${seed}`];
+  await using project = await openProject(socket.path);
+  const own = dice.pick(['C=${C:-hunter}', 'C=${C-hunter}', 'C=hunter']);
+  const input = `B=\${A:-hunter}/${dice.chance(0.5) ? template(dice, ['A']).text : ''}\n${own}\nD=\${B}\n`;
+  const name = dice.pick(['A', 'C', 'C', 'UNUSED']);
+  const shell = { [PROJECT_NAME]: stack, [name]: 'of-the-shell' };
+  await project.write('other.env', 'A=of-the-file');
+  const services = {
+    alone: { image: 'app', env_file: '.env' },
+    beside: { image: 'app', env_file: '.env', environment: { A: dice.pick(['', 'own']) } },
+    later: { image: 'app', env_file: ['other.env', '.env'] },
+  };
+  const text = JSON.stringify({ name: stack, 'x-skein': { variables: 'cluster' }, services });
+  const path = await project.write('compose.yaml', text);
+  const shown = `seed ${seed}: ${JSON.stringify(shell)}\n${input}`;
+  // Other uses of a line's own name, or of a later line, are the subject of the other histories.
+  if (/^B=.*\$\{?[BC]/.test(input)) return 'invalid';
+  const deployed = await project
+    .run('env:import', ['-c', path, '-'], new FakeTerminal({ input }))
+    .then(() => environments(stack, path, text, shell))
+    .catch(String);
+  if (typeof deployed === 'string') {
+    const isExplained = /your shell has/.test(deployed) && input.includes(`{${name}`);
+    if (!isExplained) assert.match(deployed, /has no value/, shown);
+    return isExplained ? 'refused' : 'invalid';
+  }
+  await project.write('.env', input);
+  assert.deepEqual(deployed, await environmentsOfCompose(project.path, shell), shown);
+  return 'same';
+}
+
 /** @returns the number of edits that were applied, and of those that were refused */
 async function compare(seed: number): Promise<readonly [number, number]> {
   const [dice, stack] = [new Dice(seed), `seed${seed}`];
@@ -345,8 +378,8 @@ test(
   { skip: !hasCompose() && NO_COMPOSE },
   async (t) => {
     const counts = { same: 0, refused: 0, invalid: 0 };
-    for (let at = 0; at < SEEDS; at += 1)
-      counts[await compareCheckout(Number(TEST_SEED) + at)] += 1;
+    for (const history of [compareCheckout, compareEnvFile])
+      for (let at = 0; at < SEEDS; at += 1) counts[await history(Number(TEST_SEED) + at)] += 1;
     t.diagnostic(`from seed ${TEST_SEED}: ${JSON.stringify(counts)}`);
     assert.ok(counts.same + counts.refused > counts.invalid);
   },

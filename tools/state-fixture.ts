@@ -245,7 +245,7 @@ async function addSettings(a: StoredHost, undo: Undo): Promise<string> {
     printf '%s\\n' 'PLAIN=first' 'QUOTED="two\\nlines, \\$5"' GONE=1 | skein env import --stack stored -
     echo '${PAYLOAD}' | skein env set --stack stored --yes PLAIN
     skein env rm --stack stored --yes GONE
-    printf '%s\\n' 'URL=db://\${PASSWORD}@\${COMPOSE_PROJECT_NAME}' PASSWORD=first | skein env import --stack linked -
+    printf '%s\\n' 'URL=db://\${PASSWORD}@\${COMPOSE_PROJECT_NAME}' PASSWORD=first 'PORT=\${PORT:-80}' | skein env import --stack linked -
     echo 'pa$$w$URL' | skein env set --stack linked --yes PASSWORD
     skein console --print
     skein token create brief --role viewer --expires 1s -q

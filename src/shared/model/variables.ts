@@ -16,6 +16,12 @@ export const VARIABLES_BYTES_MAX: number = 256 * 1024;
 /** These select the stack and its files, so they are needed before the cluster is known. */
 export const isComposeSetting = (name: string): boolean => name.startsWith('COMPOSE_');
 
+/**
+ * Begins the template of a line that used its own name, as `A=${A:-1}` does: Compose lets the shell change such a line
+ * even in `env_file`. The real reference would be a cycle for a manager, while every version expands this one to nothing.
+ */
+export const USES_OWN_NAME = '${COMPOSE_OWN_NAME+}';
+
 /** Why the variable cannot be stored. An invalid name is not quoted, because it may contain a value. */
 export function variableProblem({ name, value, template }: Definition): string | undefined {
   if (!/^(?!#)[^\s=\p{C}]+$/u.test(name))

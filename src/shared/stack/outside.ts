@@ -92,6 +92,8 @@ export class Outside {
   readonly pwdBinds = new Map<string, string>();
   /** The absolute paths of the files of variables that services and includes have asked for. */
   readonly variableFiles = new Set<string>();
+  /** The Compose files that `include` and `extends` name, as their positions spell them. */
+  readonly namedSources = new Set<string>();
   /** The names that each file of variables sets, by its absolute path. */
   readonly namesByFile = new Map<string, readonly string[]>();
   #usedPwd: string | undefined;
@@ -347,6 +349,11 @@ export class Outside {
     return isAbove ? path : `${start}/${path}`.replace(/\/$/, '');
   }
 
+  /** The absolute path of the Compose file of a position. The command's own files are relative to its directory. */
+  sourcePath(file: string): string {
+    return this.namedSources.has(file) ? this.pathOf(file) : resolve(file);
+  }
+
   canResolve(name: string): boolean {
     const hasHome = this.#around.environment['HOME'] !== undefined;
     return !name.startsWith('~') || (hasHome && /^~(?:\/|$)/.test(name));
@@ -390,7 +397,12 @@ export class Outside {
       );
     }
     const ofEnvFiles = this.#around.envFiles ? this.#ownDotEnv() : new Map<string, string>();
-    const values = this.#stored.all(ofEnvFiles, (name) => this.#local(name));
+    const values = this.#stored.all(
+      ofEnvFiles,
+      (name) => this.#local(name),
+      (name) => scope.first(name) ?? scope.last(name),
+      place,
+    );
     for (const value of values.values())
       this.budget.spend(place, { values: 1, text: value.length });
     return values;

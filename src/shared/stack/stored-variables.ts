@@ -1,8 +1,10 @@
 /** The variables that the cluster stores for a stack, during one reading of its files (ENV9). */
-import { isComposeSetting } from '../model/variables.ts';
+import { isComposeSetting, USES_OWN_NAME } from '../model/variables.ts';
 import { SyntaxProblem } from '../spec/syntax/problem.ts';
+import { ConfigError } from './problems.ts';
 import type { Lookup } from './source/env-file.ts';
 import { interpolated } from './source/interpolation.ts';
+import type { SourcePosition } from './source/tree.ts';
 
 /** A value that is set on this machine, and where. */
 export type LocalValue = { readonly value: string; readonly from: 'shell' | 'env-file' };
@@ -42,6 +44,7 @@ const HIDDEN = 'hidden';
 export class StoredVariables {
   readonly #stack: string | undefined;
   readonly #values: ReadonlyMap<string, string> | undefined;
+  readonly #templates: ReadonlyMap<string, string>;
   /** The templates that have not been compared with this machine's values. */
   readonly #unchecked: Map<string, string>;
   readonly #areHidden: boolean;
@@ -59,6 +62,7 @@ export class StoredVariables {
   constructor(fetched?: Fetched, areHidden = false) {
     this.#stack = fetched?.stack;
     this.#values = fetched?.values;
+    this.#templates = fetched?.templates ?? new Map();
     this.#unchecked = new Map(fetched?.templates);
     this.#areHidden = areHidden;
   }
@@ -100,13 +104,37 @@ export class StoredVariables {
     return this.#values?.get(name);
   }
 
-  /** For `env_file: .env`. The shell replaces none of its lines, but counts in their references. */
-  all(ofEnvFiles: ReadonlyMap<string, string>, localOf: LocalLookup): ReadonlyMap<string, string> {
+  /**
+   * For `env_file: .env`. The shell replaces none of its lines, but counts in their references.
+   *
+   * @param around what else a reference can mean there: the service's `environment`, and its earlier env files
+   * @throws ConfigError
+   */
+  all(
+    ofEnvFiles: ReadonlyMap<string, string>,
+    localOf: LocalLookup,
+    around: Lookup,
+    place: SourcePosition,
+  ): ReadonlyMap<string, string> {
     if (this.#values === undefined) this.isNeeded = true;
     for (const [name, value] of ofEnvFiles) this.#compare(name, { value, from: 'env-file' });
-    for (const name of this.#unchecked.keys()) this.#compareReferences(name, localOf);
-    return this.#values ?? new Map();
+    const values = new Map(this.#values);
+    for (const [name, template] of this.#templates) {
+      this.#compareReferences(name, localOf);
+      const local = template.startsWith(USES_OWN_NAME) ? localOf(name) : undefined;
+      if (local !== undefined) this.#compare(name, local);
+      const inService = filled(template, (each) => this.#storedOf(each) ?? around(each));
+      if (inService === filled(template, this.#storedOf)) continue;
+      const value = filled(template, around);
+      const text = `the stored ${name} requires a variable that has no value`;
+      if (value === undefined) throw new ConfigError([{ ...place, text }]);
+      values.set(name, value);
+    }
+    return values;
   }
+
+  /** For comparisons. The only setting of Compose that counts in a template is the stack's name, which no machine changes. */
+  readonly #storedOf: Lookup = (name) => (isComposeSetting(name) ? name : this.#values?.get(name));
 
   #compare(name: string, { value, from }: LocalValue): void {
     if (!this.#areHidden && this.has(name) && this.#values?.get(name) !== value)
@@ -118,16 +146,14 @@ export class StoredVariables {
     const template = this.#unchecked.get(through);
     if (template === undefined) return;
     this.#unchecked.delete(through);
-    // The only setting of Compose in a template is the stack's name, which no machine changes.
-    const storedOf: Lookup = (name) => (isComposeSetting(name) ? name : this.#values?.get(name));
     const differing = new Map<string, LocalValue>();
     const here = filled(template, (name) => {
       const local = isComposeSetting(name) ? undefined : localOf(name);
       if (local === undefined) this.#compareReferences(name, localOf);
-      else if (local.value !== storedOf(name)) differing.set(name, local);
-      return local?.value ?? storedOf(name);
+      else if (local.value !== this.#storedOf(name)) differing.set(name, local);
+      return local?.value ?? this.#storedOf(name);
     });
-    if (here === filled(template, storedOf)) return;
+    if (here === filled(template, this.#storedOf)) return;
     for (const [name, { from }] of differing) this.conflicts.getOrInsert(name, { from, through });
   }
 }

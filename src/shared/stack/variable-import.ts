@@ -2,7 +2,12 @@
 import { deepEqual } from '../kit/deep-equal.ts';
 import { isRecord } from '../kit/is-record.ts';
 import { sizeText } from '../kit/size-text.ts';
-import { type Definition, isComposeSetting, VARIABLES_BYTES_MAX } from '../model/variables.ts';
+import {
+  type Definition,
+  isComposeSetting,
+  USES_OWN_NAME,
+  VARIABLES_BYTES_MAX,
+} from '../model/variables.ts';
 import { SyntaxProblem } from '../spec/syntax/problem.ts';
 import { PROJECT_NAME } from './compose/project/project-name.ts';
 import type { Source } from './compose/project/project.ts';
@@ -65,6 +70,9 @@ const isText = (part: Part): part is string => typeof part === 'string';
 const hasBrokenDefault = (part: Part): boolean =>
   !isText(part) && printed(part.other).includes('\n');
 
+const mentions = (parts: readonly Part[], name: string): boolean =>
+  parts.some((part) => !isText(part) && (part.name === name || mentions(part.other, name)));
+
 type Line = {
   readonly name: string;
   readonly template: string;
@@ -79,6 +87,8 @@ type Line = {
 /** The variables of an env file, as templates. A later line replaces an earlier one. */
 class Templates {
   readonly byName = new Map<string, Line>();
+  /** The variables whose last line uses its own name. */
+  readonly selfReferring = new Set<string>();
   readonly #file: string;
   #length = 0;
 
@@ -95,6 +105,8 @@ class Templates {
     // A default has no escape for a single brace, and Compose reads none that has a line break.
     if (result !== template && (!deepEqual(parsed(result), parts) || parts.some(hasBrokenDefault)))
       throw this.#unclear(name);
+    if (mentions(written, name) && !isComposeSetting(name)) this.selfReferring.add(name);
+    else this.selfReferring.delete(name);
     const last = this.byName.get(name);
     const isRepeated = last?.template === result && last.uses.symmetricDifference(uses).size === 0;
     if (isRepeated) return;
@@ -192,7 +204,10 @@ function ofEnvFile(text: string, file: string): readonly Definition[] {
   if (problems.length > 0) throw new ConfigError(problems);
   return Array.from(templates.byName.values(), ({ name, template }) => {
     const parts = parsed(template);
-    return parts.every(isText) ? { name, value: parts.join('') } : { name, value: '', template };
+    const value = parts.every(isText) ? parts.join('') : undefined;
+    if (templates.selfReferring.has(name))
+      return { name, value: value ?? '', template: USES_OWN_NAME + template };
+    return value === undefined ? { name, value: '', template } : { name, value };
   });
 }
 

@@ -227,6 +227,21 @@ test('[ENV12] a name behind a used reference has one value too', async (t) => {
   await assert.rejects(deploy(), /SECRET_3 is used by the stored TAG/);
 });
 
+test("[ENV9] [ENV12] in env_file, a reference sees the service's variables, and the shell counts for a line that uses its own name", async (t) => {
+  const { importText, deploy, envOf } = await open(
+    t,
+    web('env_file: .env, environment: { SECRET_1: db }'),
+  );
+  await importText(
+    'SECRET_2=${SECRET_2:-1}\nSECRET_3=plain\nURL=${SECRET_1:-localhost}/$COMPOSE_PROJECT_NAME',
+  );
+  setInShell(t, 'SECRET_3', 'other');
+  await deploy();
+  assert.match(envOf() ?? '', /SECRET_2=1\b.*SECRET_3=plain\b.*URL=db\/shop/s);
+  setInShell(t, 'SECRET_2', '2');
+  await assert.rejects(deploy(), /SECRET_2 is stored for stack shop, and your shell/);
+});
+
 test("[ENV12] the stack's name depends only on the shell and --env-file", async (t) => {
   const text = web('env_file: .env', 'name: ${STAGE_NAME:-shop}');
   const { write, importText, deploy, envOf } = await open(t, text);

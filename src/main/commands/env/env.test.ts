@@ -146,7 +146,7 @@ test('[ENV6] a name that is not stored is taken from earlier lines', async (t) =
   const { env } = await open(t);
   const lines = 'COMPOSE_OTHER=dev\nB=b\nA=$B\nA=${A}/$$/${COMPOSE_OTHER}\nC=${C:-c}';
   await env('import', YES, lines);
-  assert.equal((await env('export', [])).stdout, 'B=b\nA=${B}/$$/dev\nC=c\n');
+  assert.equal((await env('export', [])).stdout, 'B=b\nA=${A+}${B}/$$/dev\nC=${C+}c\n');
   for (const text of ['A=$B\nA=${A:-x}', 'A=}\nA=${D:-$A}', 'A="\\n"\nA=${D:-$A}'])
     await assert.rejects(env('import', YES, text), /stdin:2:1: cannot join A with the earlier/);
 });

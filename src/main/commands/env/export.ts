@@ -1,5 +1,6 @@
 /** `skein env export`. */
 import { getVariables } from '../../../shared/client/variables.ts';
+import { USES_OWN_NAME } from '../../../shared/model/variables.ts';
 import { envText } from '../../../shared/stack/source/env-text.ts';
 import { VariablesCommand, variablesFlags } from '../../cli/base-commands/variables-command.ts';
 import { CommandError } from '../../cli/command-error.ts';
@@ -17,6 +18,14 @@ export class EnvExportCommand extends VariablesCommand {
     const variables = await withCluster(socket, (cluster) => getVariables(cluster, stack));
     if (variables.length === 0)
       throw new CommandError(`cannot export the variables: stack ${stack} has none stored`);
-    this.terminal.out(envText(variables));
+    // The same mark in Compose's terms, so that an import of the output changes nothing.
+    const written = variables.map(({ name, value, template }) => ({
+      name,
+      value,
+      template: template.startsWith(USES_OWN_NAME)
+        ? `\${${name}+}${template.slice(USES_OWN_NAME.length)}`
+        : template,
+    }));
+    this.terminal.out(envText(written));
   }
 }
