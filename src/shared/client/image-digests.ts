@@ -117,7 +117,7 @@ export function withDigest(
   return new Resolver(control, options).resolve(candidate);
 }
 
-/** Undefined if a registry has the service's image. */
+/** Undefined if a registry has the service's image. @throws ClientError if `pull_policy: always` gets no answer (REG5) */
 export function whyNotInRegistry(
   control: Control,
   spec: ServiceSpec,
@@ -188,13 +188,17 @@ class Resolver {
 
   async whyMissing(spec: ServiceSpec): Promise<string | undefined> {
     const { findEngine = noEngine, environment = process.env } = this.#options;
-    if (pullPolicyOf(spec.annotations.labels) === 'never')
-      return 'no registry is asked with "pull_policy: never"';
-    if (hostPullPolicy(environment) === 'missing')
+    const policy = pullPolicyOf(spec.annotations.labels);
+    if (policy === 'never') return 'no registry is asked with "pull_policy: never"';
+    if (policy !== 'always' && hostPullPolicy(environment) === 'missing')
       return 'no registry is asked with DOCKER_SERVICE_PREFER_OFFLINE_IMAGE=1';
     const engine = await findEngine();
-    const answer = await this.#ask(engine, { spec, stored: undefined });
-    return typeof answer === 'string' ? `it cannot be pulled (${answer})` : undefined;
+    const candidate = { spec, stored: undefined };
+    const answer = await this.#ask(engine, candidate);
+    if (typeof answer !== 'string') return undefined;
+    if (policy === 'always' && !isUnknownImage(tagOf(spec), answer))
+      await this.#reportFailure(engine, candidate, answer);
+    return `it cannot be pulled (${answer})`;
   }
 
   #isWanted(candidate: Candidate): boolean {

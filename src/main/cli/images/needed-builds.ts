@@ -4,6 +4,7 @@ import { getsComposeDefaults } from '../../../shared/client/deploy/compose/compo
 import { hasOnlyProcesses } from '../../../shared/client/runnable.ts';
 import { printedLines } from '../../../shared/kit/message-lines.ts';
 import { hasComposeDefaults } from '../../../shared/model/compose-defaults.ts';
+import { pullPolicyOf } from '../../../shared/model/images/pull-policy.ts';
 import { parseStoredImage } from '../../../shared/model/images/stored-images.ts';
 import { containerOf } from '../../../shared/spec/edit.ts';
 import { canonicalImage, isImmutable } from '../../../shared/spec/image-names.ts';
@@ -42,14 +43,16 @@ export async function neededBuilds(
     const stored = users.flatMap(({ annotations }) => storedByName.get(annotations.name) ?? []);
     const hasName = ({ annotations }: ServiceSpec): boolean =>
       canonicalImage(annotations.labels[IMAGE_LABEL] ?? '') === image;
-    if (stored.some((spec) => runsBuild(spec) && hasName(spec))) return true;
-    const [first] = users;
+    const always = users.find(({ annotations }) => pullPolicyOf(annotations.labels) === 'always');
+    if (!always && stored.some((spec) => runsBuild(spec) && hasName(spec))) return true;
+    const first = always ?? users[0];
     // A wrong tag or a registry's outage must not replace a released image with the working tree.
     if (first === undefined || !stored.every(runsBuild) || isImmutable(image)) return false;
     if (!getsComposeDefaults(first, undefined, []) || (await hasOnlyProcesses(control)))
       return false;
     const { image: written } = containerOf(first);
-    if (sharesEngine && (await new DockerCli(options).inspect(written)) !== undefined) return false;
+    if (sharesEngine && !always && (await new DockerCli(options).inspect(written)) !== undefined)
+      return false;
     const reason = await whyNotInRegistry(
       control,
       first,
