@@ -16,6 +16,7 @@ import { dirname, join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { zstdDecompressSync } from 'node:zlib';
 import { Config } from '@oclif/core';
+import { MockEngine } from '../../../test/support/mock-engine.ts';
 import { IMAGE_STORE, storedImageReference } from '../../shared/model/images/stored-images.ts';
 import { Code, RpcError } from '../../shared/rpc/errors.ts';
 import { containerOf } from '../../shared/spec/edit.ts';
@@ -214,10 +215,12 @@ test('[IMG48] a diff shows the services and migrations whose sources have change
     git('add', '.');
     git('commit', '-qm', 'edit');
   };
-  const text = `services:
-    web: { build: repository/app, image: app, pull_policy: build }
+  const services = `services:
+    web: { build: app, image: app, pull_policy: build }
     migrate: { image: app, deploy: { mode: replicated-job } }
-    other: { build: { context: repository/other, dockerfile: ../Otherfile } }`;
+    other: { build: { context: other, dockerfile: ../Otherfile, args: [V=1] } }`;
+  const text = 'include: [repository/compose.yaml]';
+  edit('compose.yaml', services);
   const diff = async (...flags: string[]) =>
     (await run('stack:diff', '-c', write(text), ...flags, 'shop')).stdout;
   const updated = async () => (await diff()).match(/(?<=^update service shop_)\w+/gm)?.toSorted();
@@ -228,17 +231,24 @@ test('[IMG48] a diff shows the services and migrations whose sources have change
   await deploy(text);
   docker.takeCalls(/./);
   for (const path of ['README', 'app/notes.md']) edit(path);
+  edit('compose.yaml', `${services}\nx-note: 1`);
   commit();
   assert.match(
     await diff(),
     /^no changes found; not compared: the base images, .* of web, other, migrate\n$/,
   );
+  edit('compose.yaml', services.replace('V=1', 'V=2'));
+  assert.deepEqual(await updated(), ['other']);
+  edit('compose.yaml', services);
+  edit('app/untracked.sql');
+  assert.deepEqual(await updated(), ['migrate', 'web']);
+  rmSync(join(repository, 'app/untracked.sql'));
   edit('app/main.js');
   assert.deepEqual(await updated(), ['migrate', 'web']);
   commit();
   assert.match(
     await diff(),
-    /shop_migrate\n +image: rebuild, because main.js has changed since commit \w{7}\n +run /,
+    /shop_migrate\n +image: may change, because main.js has changed since commit \w{7}\n +run /,
   );
   assert.match(
     await diff('--format=json'),
@@ -247,12 +257,22 @@ test('[IMG48] a diff shows the services and migrations whose sources have change
   edit('Otherfile');
   assert.deepEqual(await updated(), ['migrate', 'other', 'web']);
   assert.deepEqual(docker.takeCalls(/^build/), []);
-  git('checkout', '-q', '.');
+  await docker.prepare([BASE, SECOND]);
+  await deploy(text);
+  commit();
+  await deploy(text);
+  assert.match(
+    await diff(),
+    /may change, because Otherfile .* uncommitted edits, which may be the same/,
+  );
   rmSync(join(repository, '.git'), { recursive: true });
   edit('README');
   git('init', '-q');
   commit();
-  assert.match(await diff(), /^no changes found; not compared: the sources of web/);
+  assert.match(
+    await diff(),
+    /shop_migrate\n +image: may change, because this clone lacks its commit/,
+  );
 });
 
 test("a service that runs a registry's image is built only with --build or --push", async (t) => {
@@ -283,6 +303,32 @@ test('a new service whose image no registry has is built, also by later deploys'
   await docker.prepare([BASE, SECOND]);
   assert.doesNotMatch((await deploy(text)).stderr, /comes from/);
   assert.notEqual((await service())?.image, first);
+});
+
+test('[REG5] with pull_policy: always, a build runs only while the registry answers that it lacks the image', async (t) => {
+  const { deploy, service } = await setUp(t);
+  let answer: readonly [number, object] = [500, { message: '503 Service Unavailable' }];
+  await using engine = await MockEngine.start((_, response) => {
+    response.statusCode = answer[0];
+    response.end(JSON.stringify(answer[1]));
+  });
+  const host = process.env['DOCKER_HOST'];
+  process.env['DOCKER_HOST'] = `unix://${engine.socketPath}`;
+  t.after(() => {
+    if (host === undefined) delete process.env['DOCKER_HOST'];
+    else process.env['DOCKER_HOST'] = host;
+  });
+  const text = 'services: { web: { build: ., image: registry.test/web:2, pull_policy: always } }';
+  const outage = answer;
+  await assert.rejects(deploy(text), /cannot resolve image .*503/);
+  answer = [404, { message: 'manifest unknown' }];
+  await deploy(text);
+  assert.match((await service())?.image ?? '', /^127\.0\.0\.1:7949\/shop\/web:2@/);
+  answer = outage;
+  await assert.rejects(deploy(text), /cannot resolve image .*503/);
+  answer = [200, { Descriptor: { digest: REGISTRY_DIGEST }, Platforms: [] }];
+  await deploy(text);
+  assert.equal((await service())?.image, `registry.test/web:2@${REGISTRY_DIGEST}`);
 });
 
 test("a service with Swarm's defaults is not built for want of an image", async (t) => {

@@ -57,6 +57,8 @@ export type Build = {
   /** The service's own `platform`. */
   readonly platform?: string;
   readonly recipe: Recipe;
+  /** The service that has the `build` key, and the absolute paths of the Compose files that set a part of it. */
+  readonly written: { readonly key: string; readonly files: readonly string[] };
   readonly project: LocalProject;
 };
 

@@ -1,5 +1,5 @@
 /**
- * What `stack diff` and `--dry-run` show beyond the specs: the services that a deploy would rebuild, and everything
+ * What `stack diff` and `--dry-run` show beyond the specs: the services that a deploy may rebuild, and everything
  * that was not compared (IMG48, IMG49). A rebuilt service is planned as a restart, because its next image has no digest yet.
  */
 import { originOf } from '../../../shared/client/build-origin.ts';
@@ -41,24 +41,35 @@ export class DryRun {
   async withRebuilds(desired: DesiredStack): Promise<DesiredStack> {
     const reloaded = [...(desired.reloaded ?? [])];
     for (const { build, stored } of this.#builds) {
-      if (this.#usesLocalImages) {
-        this.#skip('the local image of', build.key);
-        continue;
-      }
-      const { changedSources } = await import('../images/changed-sources.ts');
-      const origin = originOf(stored);
-      const files = await changedSources(build.recipe, origin);
-      if (origin === undefined || files === undefined) this.#skip('the sources of', build.key);
-      else if (files.length === 0)
-        this.#skip('the base images, build settings and untracked files of', build.key);
-      else {
-        const changed = `${namesText(files, FILES_SHOWN)} ${files.length === 1 ? 'has' : 'have'} changed`;
-        const detail = `image: rebuild, because ${changed} since commit ${origin.commit.slice(0, 7)}`;
-        this.#rebuilds.set(build.service, detail);
-        reloaded.push({ name: build.service, forceUpdate: stored.task.forceUpdate });
-      }
+      const cause = await this.#whyRebuilt(build, stored);
+      if (cause === undefined) continue;
+      this.#rebuilds.set(build.service, `image: may change, because ${cause}`);
+      reloaded.push({ name: build.service, forceUpdate: stored.task.forceUpdate });
     }
     return { ...desired, reloaded };
+  }
+
+  /** Without a cause, notes what was not compared. */
+  async #whyRebuilt(build: Build, stored: ServiceSpec): Promise<string | undefined> {
+    if (this.#usesLocalImages) {
+      this.#skip('the local image of', build.key);
+      return undefined;
+    }
+    const { changedSources } = await import('../images/changed-sources.ts');
+    const { commit = '', dirty = false } = originOf(stored) ?? {};
+    const found = await changedSources(build, commit);
+    const short = commit.slice(0, 7);
+    if (found === 'unknown-commit') return `this clone lacks its commit ${short}`;
+    const { changed, isComplete } = found;
+    if (changed.length > 0) {
+      const cause = `${namesText(changed, FILES_SHOWN)} ${changed.length === 1 ? 'has' : 'have'} changed since commit ${short}`;
+      return dirty
+        ? `${cause}; the running image has uncommitted edits, which may be the same`
+        : cause;
+    }
+    const rest = 'the base images, build variables and Git-ignored files of';
+    this.#skip(isComplete && !dirty ? rest : 'the sources of', build.key);
+    return undefined;
   }
 
   print(plan: Plan, terminal: Terminal, isJson = false): void {
@@ -76,7 +87,7 @@ export class DryRun {
     const rebuild = change.kind === 'service' ? this.#rebuilds.get(change.name) : undefined;
     if (rebuild === undefined) return change;
     const others = (change.details ?? []).filter((detail) => !detail.startsWith('image: '));
-    const run = jobs.includes(change.name) ? ['run with the new image'] : [];
+    const run = jobs.includes(change.name) ? ['run if the image changes'] : [];
     return { ...change, details: [rebuild, ...run, ...others] };
   }
 

@@ -1,48 +1,88 @@
-/** Which sources of a build have changed since the commit of a deployed image, according to Git (IMG48). */
+/**
+ * What a build reads that differs from the commit of a deployed image, according to Git (IMG48).
+ *
+ * Git cannot say that the image will change: the image may have been built with the same edits, and keeps its commit
+ * while builds give the same result. A fingerprint of the sources would be exact, but keeping it current would make a
+ * change of every deploy that builds the same image, and it would let viewers guess build arguments.
+ */
+import { readFile } from 'node:fs/promises';
 import { basename, dirname, isAbsolute, join } from 'node:path';
-import type { BuildOrigin } from '../../../shared/client/build-origin.ts';
-import type { Recipe } from '../../../shared/stack/build.ts';
-import { askGit, listFromGit } from '../git.ts';
+import { parseAllDocuments } from 'yaml';
+import { deepEqual } from '../../../shared/kit/deep-equal.ts';
+import type { Build } from '../../../shared/stack/build.ts';
+import { askGit, listFromGit, repositoryOf } from '../git.ts';
 import { exclusionTest } from './dockerignore.ts';
+
+const has = async (directory: string, object: string): Promise<boolean> =>
+  (await askGit(directory, ['rev-parse', '--verify', '--quiet', object], { isTest: true })) !==
+  undefined;
 
 /** Relative to the directory. Undefined if it is in no repository that has the commit. */
 async function changedIn(
   directory: string,
   path: string,
-  { commit, dirty }: BuildOrigin,
+  commit: string,
 ): Promise<readonly string[] | undefined> {
-  const verify = ['rev-parse', '--verify', '--quiet', `${commit}^{commit}`];
-  if ((await askGit(directory, verify, { isTest: true })) === undefined) return undefined;
-  // The uncommitted edits may be the deployed ones, so only later commits count then.
-  const range = dirty ? [commit, 'HEAD'] : [commit];
-  const diff = ['diff', '--name-only', '--no-renames', '--relative', '-z', ...range];
-  return listFromGit(directory, [
-    '--no-optional-locks',
-    '--literal-pathspecs',
-    ...diff,
-    '--',
-    path,
-  ]);
+  if (!(await has(directory, `${commit}^{commit}`))) return undefined;
+  const list = (...args: string[]) =>
+    listFromGit(directory, ['--no-optional-locks', '--literal-pathspecs', ...args, '--', path]);
+  return [
+    ...(await list('diff', '--name-only', '--no-renames', '--relative', '-z', commit)),
+    ...(await list('ls-files', '--others', '--exclude-standard', '-z')),
+  ];
 }
 
-/** The changed files that the build can read. Undefined if none has changed that Git knows of, but Git cannot know all. */
+/** The service's `build`, or those of all services if the file lacks it, as the file of an `extends` does. */
+function buildsIn(text: string, key: string): unknown {
+  return parseAllDocuments(text, { merge: true, logLevel: 'silent' }).map((document) => {
+    const services: Record<string, { build?: unknown } | null> =
+      document.toJS({ maxAliasCount: -1 })?.services ?? {};
+    return services[key]?.build ?? Object.values(services).flatMap((each) => each?.build ?? []);
+  });
+}
+
+/** Other edits of a Compose file do not count: they would announce a rebuild until the image next changes. */
+async function hasOtherBuild(file: string, key: string, commit: string): Promise<boolean> {
+  const [directory, old] = [dirname(file), `${commit}:./${basename(file)}`];
+  if (!(await changedIn(directory, basename(file), commit))?.length) return false;
+  if (!(await has(directory, old))) return true;
+  const before = (await askGit(directory, ['cat-file', 'blob', old])) ?? '';
+  const now = buildsIn(await readFile(file, 'utf8'), key);
+  try {
+    return !deepEqual(buildsIn(before, key), now);
+  } catch {
+    // The committed version has an invalid alias or merge key, which an edit has fixed since.
+    return true;
+  }
+}
+
+type Changes = {
+  readonly changed: readonly string[];
+  /** False if some contexts are outside the repository. */
+  readonly isComplete: boolean;
+};
+
 export async function changedSources(
-  recipe: Recipe,
-  origin: BuildOrigin | undefined,
-): Promise<readonly string[] | undefined> {
+  { recipe, written }: Build,
+  commit: string,
+): Promise<Changes | 'unknown-commit'> {
   const { context, dockerfile = join(context, 'Dockerfile'), dockerfileInline } = recipe;
-  if (origin === undefined || origin.commit === '' || !isAbsolute(context)) return undefined;
+  if (commit === '' || !isAbsolute(context) || repositoryOf(context) === undefined)
+    return { changed: [], isComplete: false };
+  const own = await changedIn(context, '.', commit);
+  if (own === undefined) return 'unknown-commit';
   const isExcluded = exclusionTest(recipe);
   const others = recipe.additionalContexts.map((each) => each.slice(each.indexOf('=') + 1));
   const lists = await Promise.all([
-    changedIn(context, '.', origin).then((paths) =>
-      paths?.filter((path) => path === '.dockerignore' || !isExcluded(path)),
-    ),
+    own.filter((path) => path === '.dockerignore' || !isExcluded(path)),
     dockerfileInline === undefined
-      ? changedIn(dirname(dockerfile), basename(dockerfile), origin)
+      ? changedIn(dirname(dockerfile), basename(dockerfile), commit)
       : [],
-    ...others.map(async (other) => (isAbsolute(other) ? changedIn(other, '.', origin) : undefined)),
+    ...others.map(async (other) => (isAbsolute(other) ? changedIn(other, '.', commit) : undefined)),
+    ...written.files.map(async (file) =>
+      (await hasOtherBuild(file, written.key, commit)) ? [`"build" in ${basename(file)}`] : [],
+    ),
   ]);
   const changed = [...new Set(lists.flatMap((paths) => paths ?? []))];
-  return changed.length === 0 && (origin.dirty || lists.includes(undefined)) ? undefined : changed;
+  return { changed, isComplete: !lists.includes(undefined) };
 }

@@ -15,7 +15,7 @@ import { desiredStack, desiredStackFlags, printVariables } from '../../cli/stack
 export class StackDiffCommand extends ClientCommand {
   static override summary = 'Show what "skein stack deploy" would change';
   static override description =
-    'Builds and changes nothing; a built service counts as changed if Git shows that its sources have changed. If the deploy would be refused, fails and prints the reasons. Values of ' +
+    'Builds and changes nothing; a built service counts as changed if Git shows that its sources may have changed. If the deploy would be refused, fails and prints the reasons. Values of ' +
     'environment variables are not shown.';
 
   static override examples = [

@@ -83,6 +83,13 @@ type Reading = {
   readonly diagnostics: Diagnostics;
 };
 
+function filesOf(tree: Tree): readonly string[] {
+  const inner = entriesOf(tree)
+    .values()
+    .map(({ value }) => value);
+  return [tree.place.file, ...[...(tree.kind === 'list' ? tree.items : inner)].flatMap(filesOf)];
+}
+
 /**
  * Takes the builds out of a file. In the returned file, each service that can be built has an `image` and no `build`.
  * A `build` that may not be needed stays in the file if it has errors: the service can still run its `image`.
@@ -117,6 +124,12 @@ export function takeBuilds(
       ...(platform !== undefined && { platform }),
       ...(isOptional && { unlessPulled: { notes: problemLines(diagnostics.notes) } }),
       ...read,
+      written: {
+        key,
+        files: Array.from(new Set(filesOf(entry.value)), (file) =>
+          reading.outside.sourcePath(file),
+        ),
+      },
       project: reading.outside.project,
     });
     for (const source of secretsOf(entry.value)) buildSecrets.add(source);

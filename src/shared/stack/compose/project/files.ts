@@ -33,6 +33,7 @@ export class Files {
   /** The file that is named at `place`. @throws SyntaxProblem if it cannot be read */
   named(path: string, place: SourcePosition): readonly Tree[] {
     const key = this.#outside.pathOf(path);
+    this.#outside.namedSources.add(path);
     const trees =
       this.#parsed.get(key) ?? this.parse({ path, bytes: this.#outside.file(path, place) });
     this.#parsed.set(key, trees);
