@@ -14,6 +14,8 @@ type Row = {
   readonly range: readonly [min: number, max: number];
   /** The values by which a file asks for Docker's default. */
   readonly unset: readonly number[];
+  /** A value below the range that Docker's runtime treats as the minimum. */
+  readonly raised?: number;
   readonly deployer: true | { readonly max: number };
   /** Its row in `features.ts`. */
   readonly feature: string;
@@ -70,6 +72,7 @@ export const FIELD_LABELS = {
     key: 'com.skein.cpu-shares',
     range: [2, 262_144],
     unset: [0],
+    raised: 1,
     // Docker's default. More would take CPU time from other stacks, and from Skein itself.
     deployer: { max: 1024 },
     feature: 'cpu-shares',

@@ -41,7 +41,12 @@ const CONSISTENCIES = {
 } as const;
 const EXAMPLE = 'type=volume,source=data,target=/data';
 
-export const mountTypeOf = (text: string): MountType => wordOf(MOUNT_TYPES, text, 'a mount type');
+export function mountTypeOf(text: string): MountType {
+  if (text !== 'image') return wordOf(MOUNT_TYPES, text, 'a mount type');
+  throw new SyntaxProblem(
+    'cannot mount an image: the type "image" is not supported; add its files to the service\'s image with "COPY --from=IMAGE" in a Dockerfile',
+  );
+}
 
 export const propagationOf = (text: string): MountBindOptionsPropagation =>
   wordOf(PROPAGATIONS, text, 'a propagation mode');

@@ -16,7 +16,7 @@ import { entriesOf } from './trees.ts';
 const shapeOf = (row: FieldKey) =>
   written(`${expectedOf(row)}, or ${row.unset.join(' or ')} for the default`, (text) => {
     // YAML has other forms of a number, such as 0x200. An empty text is 0.
-    const value = Number(text);
+    const value = Number(text) === row.raised ? row.range[0] : Number(text);
     return row.unset.includes(value) || isValueOf(row, String(value)) ? value : undefined;
   });
 

@@ -95,7 +95,9 @@ test('[MNG95] the plan names the nodes that would ignore cpu_shares', () =>
 
 test('[MNG96] the reader and the managers refuse invalid CPU shares', () =>
   inCluster(async (cluster) => {
-    for (const value of [1, -2, 262_145, 2.5, 'many', [2]])
+    const [lowest = assert.fail()] = stackWith({ cpu_shares: 1 }).services;
+    assert.equal(containerOf(lowest).labels[CPU_SHARES_LABEL], '2');
+    for (const value of [-2, 262_145, 2.5, 'many', [2]])
       assert.throws(() => stackWith({ cpu_shares: value }), /cpu_shares.*from 2 to 262144/);
     const [spec = assert.fail()] = stackWith({
       cpu_shares: 262_144,

@@ -80,15 +80,19 @@ volumes: { x-skein-v: }
   assert.equal(services.length, 2);
 });
 
-test("[MNG292] an included file's backup or copies is refused, unless the including file has that key", () => {
+test("[MNG292] an included file's backup, copies or context is refused, unless the including file has that key", () => {
   const other = withKeys('', 'x-skein: { copies: 1, context: own }');
   assert.throws(() => read('include: [other.yaml]', other), /has "copies" under x-skein/);
-  assert.ok(read('include: [other.yaml]\nx-skein: { copies: 1 }', other).stackPolicy);
+  const including = (keys: string) => read(`include: [other.yaml]\nx-skein: { ${keys} }`, other);
+  assert.throws(() => including('copies: 1'), /has "context" under x-skein/);
+  assert.ok(including('copies: 1, context: own').stackPolicy);
 });
 
 test("[MNG185] Compose's keys that Skein lacks are refused by name, with what to use instead", () => {
   assert.throws(() => read(withKeys('pre_start: [{ command: a }]')), /"pre_start".*depends_on/);
   assert.throws(() => read(withKeys('umask: 0')), /cannot apply "umask".*entrypoint/);
+  const mount = withKeys('volumes: [{ type: image, source: a, target: /a }]');
+  assert.throws(() => read(mount), /cannot mount an image.*COPY --from/);
   const jobs = withKeys('', 'jobs: { nightly: { image: a } }');
   assert.throws(() => read(jobs), /cannot apply "jobs".*schedule/);
   assert.throws(() => read('include: [other.yaml]', jobs), /cannot apply "jobs"/);

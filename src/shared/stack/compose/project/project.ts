@@ -55,7 +55,7 @@ type Parts = {
 };
 
 /** The keys of the top-level `x-skein` that an included file's services and volumes rely on. */
-const STACK_WIDE = ['variables', 'backup', 'copies'];
+const STACK_WIDE = ['variables', 'backup', 'copies', 'context'];
 
 const NO_JOBS =
   'cannot apply "jobs": it is not supported; define each job under services, with "x-skein: { schedule: ... }", or with a profile for "skein run"';
