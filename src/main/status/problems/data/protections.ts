@@ -11,7 +11,7 @@ import {
 import type { View } from '../../../cluster/store/view.ts';
 import { reportedDataOf } from '../../../workloads/volumes/locate.ts';
 import { listVolumes } from '../../../workloads/volumes/listing.ts';
-import { fileProtectionText } from '../../../../shared/client/data-notes.ts';
+import { fileBackupText, fileProtectionText } from '../../../../shared/client/data-notes.ts';
 import {
   claimantOfSlot,
   dataText,
@@ -141,8 +141,11 @@ function ofFiles(view: View, service: Service): Found[] {
   const [first, ...others] = kind === undefined ? [] : lacking[kind];
   if (first === undefined || kind === undefined) return [];
   const { name } = spec.annotations;
+  const all = view.services.all();
+  const fix =
+    kind === 'backup' ? fileBackupText(spec, first, all) : fileProtectionText(name, first, all);
   const reason =
-    `its stack's ${kind === 'backup' ? 'backups and ' : ''}copies do not include ${dataText(first)}, which it writes to. ${fileProtectionText(name, first, view.services.all())}. ` +
+    `its stack's ${kind === 'backup' ? 'backups and ' : ''}copies do not include ${dataText(first)}, which it writes to. ${fix}. ` +
     (others.length > 0 ? `Do the same for ${others.map(dataText).join(', ')}. ` : '') +
     'If the data in all its single files and host paths may be lost, set "x-skein: { bind_mounts: unpinned }"';
   const command = skeinCommand('service', 'ps', name);

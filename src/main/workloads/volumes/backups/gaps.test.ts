@@ -334,6 +334,11 @@ test('[BIND17] a written file is a problem if its stack has backups or copies', 
   const listed = /^backup-partial: .* not include file \.\/f.*cp web -- -p \/f .*$/;
   for (const options of [{}, { file: 'rw' }])
     assert.match(await fileProblems(await withBlock(), options), listed);
+  const older = { file: 'rw', labels: { 'com.skein.defaults': 'compose' } };
+  assert.match(
+    await fileProblems(await withBlock(), older),
+    /^backup-partial: .* deploy any change/,
+  );
   const inWalMode = { isWritten: false, sent: 'SQLite format 3\0\0\0\u0002' };
   assert.match(await fileProblems(await withBlock(), inWalMode), /^copy-partial: /);
   for (const [settings, expected] of [
