@@ -54,6 +54,7 @@ import { assertHasExpected, assertHasSavedTables, expectStored } from './state-f
 import { addKeptAddress, drainForPatch } from './state-fixture/patch.ts';
 import {
   addKeptUpgrade,
+  addClosedRoute,
   addOneTimeServices,
   addOpenChecks,
   addReleaseThatStays,
@@ -245,7 +246,7 @@ async function addSettings(a: StoredHost, undo: Undo): Promise<string> {
     printf '%s\\n' 'PLAIN=first' 'QUOTED="two\\nlines, \\$5"' GONE=1 | skein env import --stack stored -
     echo '${PAYLOAD}' | skein env set --stack stored --yes PLAIN
     skein env rm --stack stored --yes GONE
-    printf '%s\\n' 'URL=db://\${PASSWORD}@\${COMPOSE_PROJECT_NAME}' PASSWORD=first 'PORT=\${PORT:-80}' | skein env import --stack linked -
+    printf '%s\\n' PASSWORD=first 'URL=db://\${PASSWORD}@\${COMPOSE_PROJECT_NAME}' 'PORT=\${PORT:-80}' | skein env import --stack linked -
     echo 'pa$$w$URL' | skein env set --stack linked --yes PASSWORD
     skein console --print
     skein token create brief --role viewer --expires 1s -q
@@ -452,6 +453,7 @@ async function writeHost(undo: Undo, entry: string): Promise<Written> {
     skein token create restored --role viewer
     skein service create -q --name held --resolve-image never --replicas 0 busybox`);
   await restoreItself(a);
+  await addClosedRoute(a);
   await addUnknownBackup(a);
   await addBuiltImage(a);
   await addPreview(a);

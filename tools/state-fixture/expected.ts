@@ -213,6 +213,10 @@ const EXPECTED = {
     ),
   'a release that stays': (stored) =>
     internalSecrets(stored, 'release', StoredRelease).some(({ stays }) => stays),
+  'a route that its application had closed': (stored) =>
+    internalSecrets(stored, 'release', StoredRelease).some(({ release }) =>
+      release.answered.some(({ closed }) => closed),
+    ),
   'a kept upgrade': (stored) =>
     internalSecrets(stored, 'release', StoredRelease).some(
       ({ release }) => release.upgrades.length > 0,

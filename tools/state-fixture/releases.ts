@@ -25,6 +25,22 @@ services:
 volumes: { data: {} }
 `;
 
+const CLOSED_STACK = `
+services:
+  web:
+    image: busybox
+    command:
+      - sh
+      - -c
+      - |
+        mkdir /tmp/cgi-bin; cd /tmp; echo 200 >status
+        printf '#!/bin/sh\\necho Status: $$(cat /tmp/status); echo; echo $RELEASE\\n' >cgi-bin/index.cgi
+        chmod +x cgi-bin/index.cgi; exec httpd -f
+    stop_grace_period: 1s
+    deploy: { placement: { constraints: [node.hostname==a] } }
+    x-skein: { routes: [{ host: paused.localhost, port: 80, tls: 'off' }] }
+`;
+
 const STAYS_STACK = `
 x-task: &task
   image: busybox
@@ -211,4 +227,14 @@ export async function addUndoRight(a: StoredHost): Promise<void> {
     forced,
   );
   await expectStored(a, 'an undo right', 'a replaced spec');
+}
+
+/** A release that began while the application showed its own maintenance page. */
+export async function addClosedRoute(a: StoredHost): Promise<void> {
+  writeFileSync(join(HOME, 'paused.yaml'), CLOSED_STACK);
+  await a.sh(`
+    export RELEASE=1; ${DEPLOY} -c paused.yaml paused
+    skein exec paused_web -- sh -c 'echo 503 >/tmp/status'
+    export RELEASE=2; ${DEPLOY} -c paused.yaml paused`);
+  await expectStored(a, 'a route that its application had closed');
 }
