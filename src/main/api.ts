@@ -64,7 +64,7 @@ export {
 } from '../shared/client/deploy/library.ts';
 export { type Released, type ReleaseOptions } from '../shared/client/deploy/apply/record.ts';
 export type { StoredPhase } from '../shared/client/deploy/apply/apply-phases.ts';
-export { listReleases } from '../shared/client/deploy/releases.ts';
+export { listReleases } from '../shared/client/releases.ts';
 export { planRollback, type Rollback } from '../shared/client/deploy/rollback/rollback.ts';
 export { removeStack } from '../shared/client/deploy/remove.ts';
 export { type ClusterState, readState } from '../shared/client/deploy/state.ts';

@@ -25,7 +25,7 @@ import { StoreError } from '../../../src/main/cluster/store/transaction.ts';
 import type { Clock, Cluster } from '../../../src/shared/client/cluster.ts';
 import { type DriverOptions, ReleaseDriver } from '../../../src/shared/client/deploy/driver.ts';
 import { planDeploy } from '../../../src/shared/client/deploy/plan/plan.ts';
-import { outcomeText } from '../../../src/shared/client/deploy/releases.ts';
+import { outcomeText } from '../../../src/shared/client/releases.ts';
 import type { DesiredStack, Plan } from '../../../src/shared/client/deploy/steps.ts';
 import { ClientError } from '../../../src/shared/client/errors.ts';
 import { FEATURE_NAMES } from '../../../src/shared/model/features.ts';

@@ -8,7 +8,7 @@ import { putTarget } from '../../../src/main/workloads/volumes/backups/stored.ts
 import { decide, unknownBackups } from '../../../src/main/workloads/volumes/backups/unknown.ts';
 import { updatePolicy, volumeRecords } from '../../../src/main/workloads/volumes/stored.ts';
 import { planRollback } from '../../../src/shared/client/deploy/rollback/rollback.ts';
-import { listReleases } from '../../../src/shared/client/deploy/releases.ts';
+import { listReleases } from '../../../src/shared/client/releases.ts';
 import {
   afterFailedRelease,
   beforeRollback,

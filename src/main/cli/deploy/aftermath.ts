@@ -1,7 +1,7 @@
 /** Reads what a failed deploy or rollback has left: what serves now, the releases, and whether a rollback is possible. */
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import { needsAdminLater } from '../../../shared/client/deploy/apply/approval.ts';
-import { isSuccessful, listReleases } from '../../../shared/client/deploy/releases.ts';
+import { isSuccessful, listReleases } from '../../../shared/client/releases.ts';
 import { planRollback } from '../../../shared/client/deploy/rollback/rollback.ts';
 import { ClientError } from '../../../shared/client/errors.ts';
 import { type Condition, serviceConditions } from '../../../shared/client/service-conditions.ts';

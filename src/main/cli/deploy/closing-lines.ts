@@ -1,5 +1,5 @@
 /** The last three lines of a failed deploy or rollback: what serves now, which release is live, and what to do (RLS180). */
-import { stoppedBeforeSwitch } from '../../../shared/client/deploy/releases.ts';
+import { stoppedBeforeSwitch } from '../../../shared/client/releases.ts';
 import { type Diagnosis, skeinCommand } from '../../../shared/client/diagnosis/diagnosis.ts';
 import { isCrash } from '../../../shared/model/monitoring/problems.ts';
 import { RpcError } from '../../../shared/rpc/errors.ts';

@@ -9,7 +9,7 @@ import { mkdir, rm, stat, writeFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import type { StackLock } from '../../../shared/client/deploy/apply/lock.ts';
-import { listReleases } from '../../../shared/client/deploy/releases.ts';
+import { listReleases } from '../../../shared/client/releases.ts';
 import { planRollback } from '../../../shared/client/deploy/rollback/rollback.ts';
 import { skeinCommand } from '../../../shared/client/diagnosis/diagnosis.ts';
 import { valueDigest } from '../../../shared/client/spec-digest.ts';

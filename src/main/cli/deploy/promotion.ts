@@ -3,7 +3,7 @@ import { scopedName, serviceKey } from '../../../shared/model/stack-names.ts';
 import { Flags } from '@oclif/core';
 import { originOf, withBuildLabel, withOrigin } from '../../../shared/client/build-origin.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
-import { commitText, isSuccessful, listReleases } from '../../../shared/client/deploy/releases.ts';
+import { commitText, isSuccessful, listReleases } from '../../../shared/client/releases.ts';
 import { requireFeature } from '../../../shared/client/features.ts';
 import { parseStoredImage, storedImageOf } from '../../../shared/model/images/stored-images.ts';
 import { containerOf, withContainer, withPlacement } from '../../../shared/spec/edit.ts';

@@ -1,5 +1,5 @@
 /** Releases in tables and as JSON. */
-import { commitText, outcomeText } from '../../../shared/client/deploy/releases.ts';
+import { commitText, outcomeText } from '../../../shared/client/releases.ts';
 import { millisOf } from '../../../shared/model/time.ts';
 import { type Json, timeText } from '../../../shared/spec/message-json.ts';
 import type { Release } from '../../../shared/wire/gen/releases.ts';

@@ -1,5 +1,5 @@
 /** A rollout in a few lines: the start of each changed service, when they all serve, and for a failure its log. */
-import type { Failure } from '../../../shared/client/deploy/failures.ts';
+import type { Failure } from '../../../shared/client/rollout/failures.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import type { Judgement } from '../../../shared/client/rollout/convergence.ts';
 import {

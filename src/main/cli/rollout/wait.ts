@@ -1,6 +1,10 @@
 /** Shows a rollout on the terminal, and turns its result into an exit code. */
 import type { Cluster } from '../../../shared/client/cluster.ts';
-import { type Failure, failuresIn, isConsequence } from '../../../shared/client/deploy/failures.ts';
+import {
+  type Failure,
+  failuresIn,
+  isConsequence,
+} from '../../../shared/client/rollout/failures.ts';
 import { skeinCommand } from '../../../shared/client/diagnosis/diagnosis.ts';
 import { changeServices, type ServicesChange } from '../../../shared/client/rollout/change.ts';
 import {

@@ -10,8 +10,8 @@ import {
   sentFileDangers,
 } from '../../../shared/client/consequences/sent-files.ts';
 import { EMPTY_DIRECTORY } from '../../../shared/host/file-archive.ts';
+import { isVolume } from '../../../shared/model/data/data.ts';
 import { containerOf } from '../../../shared/spec/edit.ts';
-import { MountType } from '../../../shared/wire/gen/types.ts';
 import {
   type BindSource,
   type BindUse,
@@ -79,8 +79,7 @@ const isSentBy = (
 const replacesData = (use: BindUse, cover: string): boolean =>
   isWriter(use) &&
   containerOf(use.spec).mounts.some(
-    ({ type, readonly, target }) =>
-      type === MountType.VOLUME && !readonly && normalTarget(target) === cover,
+    (mount) => isVolume(mount) && !mount.readonly && normalTarget(mount.target) === cover,
   );
 
 /**

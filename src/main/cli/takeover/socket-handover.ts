@@ -1,5 +1,5 @@
 /** Restarts the services that mount the Docker socket, so that they get the socket of the new managers (TKO7). */
-import { RolloutError } from '../../../shared/client/deploy/failures.ts';
+import { RolloutError } from '../../../shared/client/rollout/failures.ts';
 import { theCluster } from '../../../shared/client/lookup.ts';
 import { changeServices } from '../../../shared/client/rollout/change.ts';
 import { isJob } from '../../../shared/model/checks/service-checks.ts';

@@ -1,5 +1,5 @@
 /** `skein stack history`. */
-import { listReleases } from '../../../shared/client/deploy/releases.ts';
+import { listReleases } from '../../../shared/client/releases.ts';
 import { requireFeature } from '../../../shared/client/features.ts';
 import { stackServices } from '../../../shared/client/stacks.ts';
 import { stackArgument } from '../../cli/flags/arguments.ts';

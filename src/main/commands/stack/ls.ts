@@ -7,7 +7,7 @@ import { ageText } from '../../cli/present/age.ts';
 import { stackState } from '../../cli/present/conditions.ts';
 import { type Column, tableOf } from '../../cli/present/table.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
-import { commitText } from '../../../shared/client/deploy/releases.ts';
+import { commitText } from '../../../shared/client/releases.ts';
 import { listPreviews } from '../../../shared/client/previews.ts';
 import { serviceConditions } from '../../../shared/client/service-conditions.ts';
 import { stackOf } from '../../../shared/stack/labels.ts';

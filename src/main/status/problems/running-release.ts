@@ -1,5 +1,5 @@
 /** Names the release that a stack runs, and the command that goes back from it, in the reason of a problem (RLS36). */
-import { isSuccessful } from '../../../shared/client/deploy/releases.ts';
+import { isSuccessful } from '../../../shared/client/releases.ts';
 import { skeinCommand } from '../../../shared/client/diagnosis/diagnosis.ts';
 import type { View } from '../../cluster/store/view.ts';
 import { digestsOf } from '../../workloads/releases/snapshot.ts';

@@ -1,5 +1,5 @@
 /** Keeps the sent files of all stacks within the managers' budget, by removing those of old releases (RLS100 to RLS103). */
-import { isSuccessful, previousRelease } from '../../../shared/client/deploy/releases.ts';
+import { isSuccessful, previousRelease } from '../../../shared/client/releases.ts';
 import { sizeText } from '../../../shared/kit/size-text.ts';
 import { specReferences } from '../../../shared/model/services/spec-references.ts';
 import { stackOf } from '../../../shared/stack/labels.ts';

@@ -8,7 +8,7 @@ import { endingOf, liveTasks, removeInOrder, tasksText } from '../ordered-stop.t
 import { resuming } from './apply/resume.ts';
 import { Code, unless } from '../../rpc/errors.ts';
 import { type LockOptions, type StackLock, withStackLock } from './apply/lock.ts';
-import { listReleases } from './releases.ts';
+import { listReleases } from '../releases.ts';
 import { type CheckOptions, type Warn, warnOf } from '../service-writes.ts';
 
 /**

@@ -4,7 +4,7 @@
  */
 import type { Service } from '../../wire/gen/objects.ts';
 import type { Cluster } from '../cluster.ts';
-import { failuresIn, RolloutError } from '../deploy/failures.ts';
+import { failuresIn, RolloutError } from './failures.ts';
 import { followRollout, type RolloutOptions, type RolloutTarget } from './rollout.ts';
 import { withRouteBaselines } from './route-baseline.ts';
 

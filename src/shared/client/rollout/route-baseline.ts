@@ -8,7 +8,7 @@ import type { Service } from '../../wire/gen/objects.ts';
 import type { AnsweredRoute, Release } from '../../wire/gen/releases.ts';
 import { UpdateStatusUpdateState } from '../../wire/gen/types.ts';
 import type { Cluster } from '../cluster.ts';
-import { listReleases } from '../deploy/releases.ts';
+import { listReleases } from '../releases.ts';
 import { isGone } from '../outage.ts';
 
 /** For how long a repeated command may roll back what an earlier one has changed. */

@@ -1,6 +1,6 @@
 /** What makes services an application: their addresses with certificates, and the releases of their stacks. */
 import type { Cluster } from '../../../shared/client/cluster.ts';
-import { commitText, listReleases } from '../../../shared/client/deploy/releases.ts';
+import { commitText, listReleases } from '../../../shared/client/releases.ts';
 import { urlOf } from '../../../shared/client/routes/http-routes.ts';
 import type { AddressRow, ReleaseRow } from '../../../shared/console/views.ts';
 import { routesOf } from '../../../shared/model/routes/http-routes.ts';

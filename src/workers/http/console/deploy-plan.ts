@@ -1,7 +1,7 @@
 /** Plans the deploy of an upload or a rollback, and starts a plan. Plans stay on the manager, because their steps contain secrets. */
 import { requireApproved } from '../../../shared/client/deploy/apply/approval.ts';
 import { planDeploy } from '../../../shared/client/deploy/plan/plan.ts';
-import { listReleases } from '../../../shared/client/deploy/releases.ts';
+import { listReleases } from '../../../shared/client/releases.ts';
 import { planRollback } from '../../../shared/client/deploy/rollback/rollback.ts';
 import { type PlannedStack, withKeptImages } from '../../../shared/client/deploy/kept-images.ts';
 import type { DesiredStack, Plan } from '../../../shared/client/deploy/steps.ts';

@@ -1,5 +1,5 @@
 /** The rows of the console's views. Counts and states come from the functions that the CLI uses. */
-import { commitText } from '../../../shared/client/deploy/releases.ts';
+import { commitText } from '../../../shared/client/releases.ts';
 import { eventDetails, requesterText } from '../../../shared/client/text/event-text.ts';
 import { nextRunMs } from '../../../shared/client/text/job-results.ts';
 import type * as lists from '../../../shared/client/lists.ts';

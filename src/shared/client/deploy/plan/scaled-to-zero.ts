@@ -5,7 +5,7 @@ import { Code, unless } from '../../../rpc/errors.ts';
 import type { Service } from '../../../wire/gen/objects.ts';
 import type { ServiceSpec } from '../../../wire/gen/specs.ts';
 import type { Cluster } from '../../cluster.ts';
-import { listReleases } from '../releases.ts';
+import { listReleases } from '../../releases.ts';
 import type { DesiredStack } from '../steps.ts';
 
 const nameIn = ({ annotations }: ServiceSpec): string => annotations.name;

@@ -1,8 +1,8 @@
 /** Why a release has failed, as an error and in the coded form that decides about its rollback. */
 import type { ReleaseFailure } from '../../wire/gen/releases.ts';
-import type { Judgement } from '../rollout/convergence.ts';
+import type { Judgement } from './convergence.ts';
 import { ClientError, type ClientErrorCode, hasClientCode } from '../errors.ts';
-import type { RolloutEvent, RolloutTarget } from '../rollout/rollout.ts';
+import type { RolloutEvent, RolloutTarget } from './rollout.ts';
 
 export type Failure = Extract<RolloutEvent, { type: 'failed' }> & {
   /** As last reported. */

@@ -1,7 +1,7 @@
 /** Reads the releases of a stack. */
-import { Code, unless } from '../../rpc/errors.ts';
-import type { Release } from '../../wire/gen/releases.ts';
-import type { Cluster } from '../cluster.ts';
+import { Code, unless } from '../rpc/errors.ts';
+import type { Release } from '../wire/gen/releases.ts';
+import type { Cluster } from './cluster.ts';
 
 /** The newest first. Empty if the manager is older than releases. */
 export const listReleases = async (
