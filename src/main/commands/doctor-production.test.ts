@@ -199,11 +199,12 @@ test('the advice leads from an unprotected volume to one that fails over', async
   assert.match((await cluster.find('automatic-failover')).advice ?? '', /older than max_loss/);
 });
 
+const ago = (minutes: number) => timestampOf(Date.now() - minutes * 60_000);
+
 test('[PRB156] the data that a drain has left is the way back, and a newer backup is named too', async () => {
   await using cluster = await openCluster();
   await cluster.service('db', MOUNT, 'a');
   await cluster.type('skein volume update --backup-to vault data');
-  const ago = (minutes: number) => timestampOf(Date.now() - minutes * 60_000);
   const textWith = async (nodeId: string, movedAt: number): Promise<string> => {
     const moved = { reason: SetAsideDataReason.MOVED, place: { nodeId }, at: ago(movedAt) };
     await cluster.volume({ setAside: [moved] }, { ...BACKED_UP, lastAt: ago(27) });

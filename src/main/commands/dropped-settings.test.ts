@@ -50,6 +50,12 @@ const forgetDeploys = (): Promise<void> =>
       volumePolicies.update(tx, id, { ...value, deployedBy: {} });
   });
 
+const rivals = (...nodeIds: string[]) => {
+  const holders = () =>
+    nodeIds.map((nodeId) => ({ nodeId, isLocal: true, isEmpty: true as const }));
+  return socket.store.view((view) => planDroppedMode(view, { holders }, NAME).rivalHostnames);
+};
+
 describe("a volume's settings that the files drop", () => {
   useCluster();
 
@@ -135,12 +141,6 @@ describe("a volume's settings that the files drop", () => {
     assert.equal(await deploy(file(ALL)), unchanged);
     assert.deepEqual(policy(), before);
   });
-
-  const rivals = (...nodeIds: string[]) => {
-    const holders = () =>
-      nodeIds.map((nodeId) => ({ nodeId, isLocal: true, isEmpty: true as const }));
-    return socket.store.view((view) => planDroppedMode(view, { holders }, NAME).rivalHostnames);
-  };
 
   test('[VAPI88] dropping per-node names the nodes that have the volume, whatever its last size, and is refused for several writers', async () => {
     await deploy(file({ mode: 'per-node' }));

@@ -58,13 +58,7 @@ export class VolumeHost {
     const pauses = new Pauses(engine, engineSocket, leftovers);
     let jobs: readonly VolumeJobStatus[] = [];
     const onChange = (): void => {
-      const report = {
-        abilities: undefined,
-        jobs,
-        sizes: [],
-        captures: captures.report,
-        copies: [],
-      };
+      const report = ReportVolumeJobsRequest.create({ jobs, captures: captures.report });
       send({ t: 'statuses', message: ReportVolumeJobsRequest.encode(report) });
     };
     const captures: Captures = new Captures({

@@ -19,6 +19,7 @@ test("[BAK146] a log gets the step and each volume's bytes again and again", asy
   const cluster = { clock, volumes: { ListNamedVolumes: () => Promise.resolve({ volumes }) } };
   const log = new FakeTerminal();
   const terminal = new BriefTerminal(log, clock);
+  // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- it makes only this call
   using _ = showProgress(cluster as unknown as Cluster, terminal, ['db', 'cache'], () => 'Saving');
   await until('two lines', 10_000, () => log.stderr.split('\n').length > 2);
   assert.match(log.stderr, /^(?:\[\d+s] Saving; db: 1MiB of 1GiB\n)+$/);

@@ -74,15 +74,15 @@ export async function changedSources(
   const isExcluded = exclusionTest(recipe);
   const others = recipe.additionalContexts.map((each) => each.slice(each.indexOf('=') + 1));
   const lists = await Promise.all([
-    own.filter((path) => path === '.dockerignore' || !isExcluded(path)),
     dockerfileInline === undefined
       ? changedIn(dirname(dockerfile), basename(dockerfile), commit)
-      : [],
+      : Promise.resolve([]),
     ...others.map(async (other) => (isAbsolute(other) ? changedIn(other, '.', commit) : undefined)),
     ...written.files.map(async (file) =>
       (await hasOtherBuild(file, written.key, commit)) ? [`"build" in ${basename(file)}`] : [],
     ),
   ]);
-  const changed = [...new Set(lists.flatMap((paths) => paths ?? []))];
+  const sent = own.filter((path) => path === '.dockerignore' || !isExcluded(path));
+  const changed = [...new Set([...sent, ...lists.flatMap((paths) => paths ?? [])])];
   return { changed, isComplete: !lists.includes(undefined) };
 }

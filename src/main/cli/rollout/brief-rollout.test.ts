@@ -90,6 +90,7 @@ test('[RLS182] the last lines of a failed task are printed whole, however much w
     output: { lines, error: undefined },
   });
   terminal.endStatus();
+  // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- it has the log, and makes no call
   await rollout.conclude({} as Cluster, []);
   assert.ok(log.stderr.endsWith(lines.map((line) => `    ${line}`).join('')), log.stderr);
 });

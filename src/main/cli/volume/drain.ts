@@ -95,17 +95,22 @@ export function refuseDrain(name: string, causes: readonly string[]): void {
   throwAll(causes.map((cause) => new CommandError(`cannot drain node ${name}: ${cause}`)));
 }
 
+/** Resolves with whether the node's volumes will move. */
+async function begin(cluster: Cluster, { nodeId, leaveVolumes }: DrainOptions): Promise<boolean> {
+  const drained = await unless(Code.UNIMPLEMENTED, cluster.volumes.Drain({ nodeId, leaveVolumes }));
+  // A Docker Engine as leader moves no volumes.
+  if (drained === undefined) await drainNode(cluster, nodeId);
+  return drained !== undefined && !leaveVolumes;
+}
+
 export async function drain(
   cluster: Cluster,
   terminal: Terminal,
   options: DrainOptions,
 ): Promise<void> {
   const { nodeId, name, leaveVolumes, detach, force = false } = options;
-  const { refusals, notes, stopping, outages, stranded } = await checkDrain(
-    cluster,
-    nodeId,
-    leaveVolumes,
-  );
+  const check = await checkDrain(cluster, nodeId, leaveVolumes);
+  const { refusals, notes, stopping, outages, stranded } = check;
   if (!force) refuseDrain(name, refusals);
   terminal.err(notes);
   if (outages.length > 0)
@@ -113,16 +118,7 @@ export async function drain(
       options,
       `This takes down ${outages.join(', ')} until node ${name} is active again.`,
     );
-  const begin = async (): Promise<boolean> => {
-    const drained = await unless(
-      Code.UNIMPLEMENTED,
-      cluster.volumes.Drain({ nodeId, leaveVolumes }),
-    );
-    // A Docker Engine as leader moves no volumes.
-    if (drained === undefined) await drainNode(cluster, nodeId);
-    return drained !== undefined && !leaveVolumes;
-  };
-  if (detach) return void (await begin());
+  if (detach) return void (await begin(cluster, options));
   const listed = await allVolumes(cluster);
   const { tasks } = await cluster.control.ListTasks({ filters: { nodeIds: [nodeId] } });
   const isOrdinary = await readOrdinary(cluster);
@@ -140,7 +136,7 @@ export async function drain(
   const watch = new VolumeWatch(cluster, terminal, options);
   const failures: CommandError[] = [];
   const store = async (): Promise<readonly Service[]> => {
-    const moving = (await begin()) ? listed : [];
+    const moving = (await begin(cluster, options)) ? listed : [];
     failures.push(
       ...(await untilEmpty(cluster, watch, {
         ...options,

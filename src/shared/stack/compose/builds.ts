@@ -126,8 +126,8 @@ export function takeBuilds(
       ...read,
       written: {
         key,
-        files: Array.from(new Set(filesOf(entry.value)), (file) =>
-          reading.outside.sourcePath(file),
+        files: Array.from(new Set(filesOf(entry.value)), (source) =>
+          reading.outside.sourcePath(source),
         ),
       },
       project: reading.outside.project,
