@@ -1,7 +1,8 @@
 /** What happens to a volume's settings when the files no longer have them. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { planDeploy } from '../../shared/client/deploy/plan/plan.ts';
+import { plan, planDeploy } from '../../shared/client/deploy/plan/plan.ts';
+import { readState } from '../../shared/client/deploy/state.ts';
 import { VolumeMode, VolumeRecord } from '../../shared/wire/gen/volume_records.ts';
 import { SetVolumeSettingsRequest } from '../../shared/wire/gen/volumes.ts';
 import { withCluster } from '../cli/connection.ts';
@@ -42,6 +43,12 @@ function addRecord(): Promise<void> {
 const policy = () => socket.store.view((view) => volumePolicies.find(view, NAME)[0]?.value);
 const settings = () => socket.store.view((view) => settingsOf(view, volumeNamed(view, NAME)));
 const mode = () => socket.store.view((view) => volumeRecords.get(view, 'r')?.value.mode);
+
+function withoutSettings() {
+  const owner = { label: DOCKER_LABEL, value: 'shop' } as const;
+  const services = [specOf('shop_db')];
+  return { owner, services, networks: [], volumes: [], secrets: [], configs: [] };
+}
 
 /** As version 0.8 stores a policy. */
 const forgetDeploys = (): Promise<void> =>
@@ -122,11 +129,8 @@ describe("a volume's settings that the files drop", () => {
     await deploy(file(ALL));
     const before = policy();
     await deploy(file(), '--service=db');
-    const services = [specOf('shop_db')];
-    const owner = { label: DOCKER_LABEL, value: 'shop' } as const;
-    const release = { owner, services, networks: [], volumes: [], secrets: [], configs: [] };
     const { steps, refusals } = await withCluster(socket.path, (cluster) =>
-      planDeploy(cluster, release, { isRollback: true }),
+      planDeploy(cluster, withoutSettings(), { isRollback: true }),
     );
     assert.deepEqual([refusals, steps.filter(({ name }) => name === NAME)], [[], []]);
     await deploy({ services: { db: { ...DB, volumes: [] } } }, '--yes');
@@ -152,6 +156,23 @@ describe("a volume's settings that the files drop", () => {
     await startTask('shop_db', 'node2');
     await assert.rejects(deploy(file(undefined, {}, db), '--yes'), /separate copies .* m1, w1/);
     assert.equal(policy()?.mode, VolumeMode.PER_NODE);
+  });
+
+  test('[VAPI88] dropping per-node needs consent if the leader names several nodes', async () => {
+    await deploy(file({ mode: 'per-node' }));
+    const state = await withCluster(socket.path, (cluster) =>
+      readState(cluster, withoutSettings()),
+    );
+    const dangersWith = (rivalHostnames: string[]) => {
+      const check = { changed: true, previous: VolumeMode.PER_NODE, rivalHostnames };
+      const { refusals, dangers = [] } = plan(withoutSettings(), {
+        ...state,
+        volumeModes: new Map([[NAME, check]]),
+      });
+      assert.deepEqual(refusals, []);
+      return dangers.map(({ code }) => code);
+    };
+    assert.deepEqual([dangersWith([]), dangersWith(['m1', 'w1'])], [[], ['left-behind']]);
   });
 
   test("[VAPI40] dropping a volume's backup counts as a change, whatever values the request has", async () => {

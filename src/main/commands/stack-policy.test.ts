@@ -95,7 +95,7 @@ describe("a stack's backups and copies", () => {
     assert.equal(settings('other_data'), undefined);
     assert.doesNotMatch((await run('volume:ls', [])).stdout, /stack:/);
     await run('volume:update', ['--copies=0', anonymous]);
-    await deploy('late', file({ ...BLOCK, backup: { to: 'safe' } }));
+    await deploy('late', file({ ...BLOCK, backup: { ...BLOCK.backup, to: 'safe' } }));
     assert.deepEqual(summary(anonymous), ['safe', undefined]);
   });
 

@@ -55,7 +55,9 @@ function adviceFor(tree: LocalTree, top: string): string {
     ...sourceFiles.filter((path) => !isCovered(use, path)).map((path) => readOnly(use, path)),
   ]);
   const forData = `If it is data, ${verb} ${mounts}, and declare "${key}:" under the top-level volumes`;
-  const takeAlong = `. That volume starts empty; "skein cp" takes production's files along`;
+  const takeAlong =
+    `. That volume starts empty, and belongs to root unless the image has the directory. ` +
+    `"skein cp" takes production's files along; a service with another user then needs "skein exec --user root SERVICE -- chown -R USER DIRECTORY"`;
   return `${forBuild}. ${forData}${top === '' ? '' : takeAlong}`;
 }
 

@@ -36,7 +36,7 @@ function* dangersOf(draft: Draft, { name, settings, parts }: VolumeProtection): 
     const text =
       `volume ${name} exists on nodes ${check.rivalHostnames.join(', ')}, and without mode per-node only the copy in use counts. ` +
       'To choose another, first deploy the placement constraint node.hostname == NODE, and then remove the mode';
-    yield warning('left-behind', '', name, text);
+    yield { ...warning('left-behind', '', name, text), dangerous: true };
   }
   const isLocal = draft.desired.services.some(({ task }) =>
     localVolumesOf(task).some(({ source }) => source === name),
