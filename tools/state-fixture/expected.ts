@@ -30,6 +30,7 @@ import { unpackArchive } from '../../src/shared/host/file-archive.ts';
 import { archivesOf } from '../../src/shared/model/data/sent-archives.ts';
 import { hasDetectedAddress } from '../../src/shared/model/networks/public-addresses.ts';
 import { RESTART_DEFAULT_LABEL } from '../../src/shared/model/services/default-restart.ts';
+import { USES_OWN_NAME } from '../../src/shared/model/variables.ts';
 import { containerOf } from '../../src/shared/spec/edit.ts';
 import { BackupHold } from '../../src/shared/wire/gen/backups.ts';
 import {
@@ -231,8 +232,13 @@ const EXPECTED = {
     ),
   "a variable's reference to a literal value with $": (stored) =>
     internalSecrets(stored, 'variables', VARIABLES_CODEC).some(
-      ({ variables: [url, password] }) =>
-        url?.template.includes('${PASSWORD}') === true && password?.value === 'pa$$w$URL',
+      ({ variables }) =>
+        variables.some(({ template }) => template.includes('${PASSWORD}')) &&
+        variables.some(({ value }) => value === 'pa$$w$URL'),
+    ),
+  'a variable that uses its own name': (stored) =>
+    internalSecrets(stored, 'variables', VARIABLES_CODEC).some(({ variables }) =>
+      variables.some(({ template }) => template.startsWith(USES_OWN_NAME)),
     ),
   'an undo right': (stored) =>
     internalSecrets(stored, 'stack-lock', StoredStackLock).some(
