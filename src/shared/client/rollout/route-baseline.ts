@@ -8,7 +8,7 @@ import type { Service } from '../../wire/gen/objects.ts';
 import type { AnsweredRoute, Release } from '../../wire/gen/releases.ts';
 import { UpdateStatusUpdateState } from '../../wire/gen/types.ts';
 import type { Cluster } from '../cluster.ts';
-import { listReleases } from '../releases.ts';
+import { listReleases, stoppedBeforeSwitch } from '../releases.ts';
 import { isGone } from '../outage.ts';
 
 /** For how long a repeated command may roll back what an earlier one has changed. */
@@ -62,23 +62,31 @@ function inherited(
   });
 }
 
-/** The routes of the last successful release. An application that has answered 503 since then shows a maintenance page. */
-function ofLastSuccess(
-  { id }: Service,
-  releases: readonly Release[],
-  checks: readonly RouteCheck[],
-): AnsweredRoute[] {
+function ofLastSuccess({ id }: Service, releases: readonly Release[]): AnsweredRoute[] {
   const { answered = [] } = releases.find(({ outcome }) => outcome === 'succeeded') ?? {};
-  const isClosed = (name: string): boolean =>
-    checks.some(({ route, status, error }) => route === name && status === 503 && error === '');
   return answered
     .filter(({ serviceId }) => serviceId === id)
-    .map((each) => ({
-      ...each,
-      specVersion: NO_VERSION,
-      earlier: true,
-      closed: isClosed(each.route),
-    }));
+    .map((each) => ({ ...each, specVersion: NO_VERSION, earlier: true }));
+}
+
+/**
+ * Whether a route that answered earlier shows the application's maintenance page (EDG101). A 503 counts as one unless
+ * an unsuccessful release that still runs may have caused it. A stopped service's route is as it was recorded.
+ */
+function isClosed(
+  { serviceId, route, closed }: AnsweredRoute,
+  releases: readonly Release[],
+  checks: readonly RouteCheck[],
+): boolean {
+  const check = checks.find((each) => each.route === route);
+  if (check === undefined) return closed;
+  if (check.status !== 503 || check.error !== '') return false;
+  const success = releases.findIndex(({ outcome }) => outcome === 'succeeded');
+  return !releases
+    .slice(0, success < 0 ? undefined : success)
+    .filter((release) => !release.undone && !stoppedBeforeSwitch(release))
+    .flatMap(({ answered }) => answered)
+    .some((each) => each.serviceId === serviceId && each.route === route && !each.closed);
 }
 
 /** Undefined if no entry node is up, or none answers. */
@@ -129,13 +137,16 @@ export async function withRouteBaselines<T extends Target>(
     const now = (checks ?? [])
       .filter(({ status }) => status < 500)
       .map(({ route }) => ({ serviceId, specVersion, route, earlier: false, closed: false }));
-    const answered = [...now, ...inherited(service, releases ?? [], now, clock.nowMs())];
+    const known = [...now, ...inherited(service, releases ?? [], now, clock.nowMs())];
     const stack = stackOf(service);
-    if (stack !== undefined && open.get(serviceId)?.acceptsRollback !== true) {
-      const history = releases ?? (await listReleases(cluster, stack));
-      for (const each of ofLastSuccess(service, history, checks ?? []))
-        if (!answered.some(({ route }) => route === each.route)) answered.push(each);
-    }
+    const isChanged = stack !== undefined && open.get(serviceId)?.acceptsRollback !== true;
+    const history = releases ?? (isChanged ? await listReleases(cluster, stack) : []);
+    for (const each of isChanged ? ofLastSuccess(service, history) : [])
+      if (!known.some(({ route }) => route === each.route)) known.push(each);
+    const answered = known.map((each) => ({
+      ...each,
+      closed: isClosed(each, history, checks ?? []),
+    }));
     return [serviceId, { answered, isUnknown: checks === undefined }] as const;
   });
   const byService = new Map(await Promise.all(found));
