@@ -102,6 +102,20 @@ describe('[RLS180] the closing lines of a failed deploy', () => {
       assert.equal(linesOf({ ...UNDONE, services })[0], `Now: ${text}`);
   });
 
+  test('ask to wait for a migration that still runs', () => {
+    const next = (ready: number) =>
+      linesOf({ services: [{ ...service('web', ready), isJob: true }] })[2];
+    assert.match(String(next(1)), /^Next: let web finish, .*: skein logs --follow web$/);
+    assert.match(String(next(0)), /^Next: fix web/);
+  });
+
+  test('advise no return from a rollback to a release that was failing too', () => {
+    const next = (earlier: boolean) =>
+      linesOf({ ...LIVE, own: { current: true, restores: 1, answered: [{ earlier }] } })[2];
+    assert.match(String(next(true)), /^Next: fix web/);
+    assert.match(String(next(false)), /^Next: go back/);
+  });
+
   test('a rollback comes first only if it would be accepted without a question', () => {
     assert.equal(nextWith({}), 'Next: go back with "skein stack rollback shop 1", or deploy a fix');
     assert.match(

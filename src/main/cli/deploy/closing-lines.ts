@@ -109,10 +109,17 @@ function wayOutText(stack: string, way: WayOut, mayHaveChangedData: boolean): st
     : `${back}, or deploy a fix`;
 }
 
+/** Whether this is a rollback away from that release, in which a route was failing. */
+const hasFled = ({ restores, number, answered }: Release, way: WayOut): boolean =>
+  restores > 0 &&
+  number === way.number + 1 &&
+  answered.some(({ earlier, closed }) => earlier && !closed);
+
 function nextText(own: Release | undefined, aftermath: Aftermath, seen: Observed): string {
   const { stack, services, wayOut } = aftermath;
   const hasRunJobs = own !== undefined && own.jobs.length > 0;
-  const back = wayOut && wayOutText(stack, wayOut, seen.stays || hasRunJobs);
+  const isOpen = wayOut !== undefined && !(own !== undefined && hasFled(own, wayOut));
+  const back = isOpen ? wayOutText(stack, wayOut, seen.stays || hasRunJobs) : undefined;
   if (own?.outcome === 'unverified') {
     const wait = `wait for its result in "${skeinCommand('stack', 'history', stack)}"`;
     return back === undefined ? wait : `${wait}. To give it up, ${back}`;
@@ -120,10 +127,11 @@ function nextText(own: Release | undefined, aftermath: Aftermath, seen: Observed
   if (back !== undefined) return back;
   const { hint } = seen;
   // The undo removes a new service.
-  const isThere = services.some(({ name, exists }) => exists && name === hint?.service);
-  return hint !== undefined && isThere
-    ? `fix ${hint.service}, and deploy again. Start with: ${hint.command}`
-    : 'fix the error above, and deploy again';
+  const failed = services.find(({ name, exists }) => exists && name === hint?.service);
+  if (hint === undefined || failed === undefined) return 'fix the error above, and deploy again';
+  return failed.isJob && (failed.condition?.ready ?? 0) > 0
+    ? `let ${hint.service} finish, and deploy again. To follow it: ${skeinCommand('logs', '--follow', hint.service)}`
+    : `fix ${hint.service}, and deploy again. Start with: ${hint.command}`;
 }
 
 export function closingLines(aftermath: Aftermath, seen: Observed): string[] {

@@ -5,6 +5,12 @@ import type { View } from '../../cluster/store/view.ts';
 import { digestsOf } from '../../workloads/releases/snapshot.ts';
 import { releasesOf } from '../../workloads/releases/stored.ts';
 
+/** Whether the stack runs a failed release that is not undone, because it may have changed the data. */
+export function runsStayingRelease(view: View, stack: string): boolean {
+  const [newest] = releasesOf(view, stack);
+  return newest?.stays === true && newest.unscaledDigest === digestsOf(view, stack).unscaledDigest;
+}
+
 /**
  * The end of a reason. Empty if the stack runs no release, a rollback, or its first successful release, or if
  * the way back has failed since.

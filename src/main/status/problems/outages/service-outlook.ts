@@ -4,7 +4,7 @@ import { sentence } from '../../../../shared/model/monitoring/sentence.ts';
 import type { Problem, SentencePart } from '../../../../shared/wire/gen/problems.ts';
 import { UpdateStatusUpdateState } from '../../../../shared/wire/gen/types.ts';
 import type { View } from '../../../cluster/store/view.ts';
-import { releaseAdvice } from '../running-release.ts';
+import { releaseAdvice, runsStayingRelease } from '../running-release.ts';
 import { type Down, nameOf, type Outlook } from './down.ts';
 
 export const isStarting = (cause: Problem | undefined): boolean =>
@@ -49,10 +49,19 @@ function causeOf(view: View, { down, cause, stack }: Subject): [SentencePart[], 
 export function serviceOutlook(view: View, subject: Subject): Outlook {
   const { down, own, cause: problem, stack } = subject;
   const [cause, rollback] = causeOf(view, subject);
-  const isUpdating = down.some(
-    ({ service }) => service.updateStatus?.state === UpdateStatusUpdateState.UPDATING,
-  );
+  const stays = runsStayingRelease(view, stack);
+  const isUpdating =
+    !stays &&
+    down.some(({ service }) => service.updateStatus?.state === UpdateStatusUpdateState.UPDATING);
   const updating = sentence`its update is still in progress, and may be rolled back if it fails`;
+  if (isStarting(problem) && stays) {
+    const command = skeinCommand('stack', 'history', stack);
+    const next = [
+      sentence`its release has failed and stays, so it recovers only if its tasks become ready`,
+      sentence`otherwise deploy a fix; "${command}" lists the releases`,
+    ];
+    return { cause, recovers: false, next };
+  }
   if (isStarting(problem)) {
     const starting = sentence`it recovers by itself when its tasks are ready`;
     return { cause, recovers: true, next: [isUpdating ? updating : starting, waitAdvice(own)] };
