@@ -12,6 +12,8 @@ export type Case = {
   readonly pasts: readonly Past[];
   /** Whether it is asked to stop the service, or to start a stopped one. */
   readonly effect?: 'stops' | 'starts';
+  /** Whether it only replaces the tasks by equal ones. */
+  readonly restarts?: true;
   /** Before the first deploy. */
   readonly arrange?: (site: Site) => Promise<void>;
   /** After the first deploy, while the service is healthy. */
@@ -69,10 +71,15 @@ export const CASES: readonly Case[] = [
     pasts: ANY,
     words: () => ['--image=web:2', '--resolve-image=never', SERVICE],
   },
-  { name: 'service:update', pasts: ANY, words: () => ['--force', SERVICE] },
+  { name: 'service:update', pasts: ANY, restarts: true, words: () => ['--force', SERVICE] },
   { name: 'service:update', ...serviceRollback, words: () => ['--yes', '--rollback', SERVICE] },
   { name: 'service:rollback', ...serviceRollback, words: () => ['--yes', SERVICE] },
-  { name: 'service:restart', pasts: ['healthy', 'failing'], words: () => [SERVICE] },
+  {
+    name: 'service:restart',
+    pasts: ['healthy', 'failing'],
+    restarts: true,
+    words: () => [SERVICE],
+  },
   {
     name: 'service:scale',
     needs: { hasVolume: false },

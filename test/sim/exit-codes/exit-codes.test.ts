@@ -5,6 +5,7 @@ import { COMMANDS } from '../../../src/main/commands/index.ts';
 import { Dice } from '../../compose/dice.ts';
 import { RUNS_LONG } from '../../support/long.ts';
 import { TEST_SEED } from '../../support/seed.ts';
+import type { Container } from '../volumes/engine.ts';
 import { type Case, CASES, type Past } from './cases.ts';
 import { CHECKED_ELSEWHERE, DO_NOT_WAIT, REPLACE_NO_TASK } from './other-commands.ts';
 import { type Fault, FAULTS, SERVICE, type Shape, Site } from './site.ts';
@@ -62,6 +63,22 @@ function brokenPromise(site: Site, { of, shape }: Scenario): string | undefined 
   return undefined;
 }
 
+/** How the containers differ from what a failed restart of a healthy service promises. */
+async function lostByRestart(
+  site: Site,
+  served: readonly Container[],
+  exitCode: number,
+): Promise<string | undefined> {
+  const { order, hasRoute, hasVolume } = site.shape;
+  if (exitCode === 5 && site.answering.length < Math.max(served.length, site.ready.length))
+    return 'the previous version does not serve';
+  const startsFirst = !hasVolume && (order === 'start-first' || (order === undefined && hasRoute));
+  if (!startsFirst) return undefined;
+  await site.world.pass(AFTERWARDS_MS);
+  const lost = served.filter(({ isRunning }) => !isRunning).length;
+  return lost > 0 ? `${lost} of ${served.length} old tasks have stopped` : undefined;
+}
+
 /** Returns what is wrong with the command's exit code. */
 async function play(seed: number, scenario: Scenario, fault: Fault): Promise<string | undefined> {
   const { of, shape, past } = scenario;
@@ -69,7 +86,12 @@ async function play(seed: number, scenario: Scenario, fault: Fault): Promise<str
   await prepare(site, scenario);
   site.fault = fault;
   site.attempts = 0;
+  const served = site.answering;
   const { exitCode, output } = await site.shell.run([of.name, ...of.words(site)]);
+  if (exitCode !== 0 && fault !== 'none' && of.restarts && past === 'healthy') {
+    const lost = await lostByRestart(site, served, exitCode);
+    return lost && `exits with ${exitCode}, but ${lost}\n${output}`;
+  }
   if (exitCode !== 0) return fault === 'none' ? `exits with ${exitCode}\n${output}` : undefined;
   const startsTasks = of.effect === 'starts' || (of.effect !== 'stops' && past !== 'stopped');
   if (startsTasks && site.attempts === 0) return `replaces no task\n${output}`;
@@ -107,4 +129,23 @@ test('[EDG64] a command exits with 0 only if its services are ready and answer, 
   t.diagnostic(`seeds ${first} to ${end - 1}`);
   const replay = 'replay one with SKEIN_EXIT_FIRST=SEED SKEIN_EXIT_SEEDS=1';
   assert.ok(failures.length === 0, [...failures, replay].join('\n'));
+});
+
+test('[EDG103] [EDG104] a restart whose new tasks answer 500 keeps the old tasks that it can, and says so', async () => {
+  const common = { hasHealthCheck: false, hasRoute: true, hasVolume: false, crashesAfterMs: 0 };
+  for (const [order, replicas, expected] of [
+    [undefined, 1, { exitCode: 5, answering: 1, started: 1 }],
+    [undefined, 3, { exitCode: 5, answering: 3, started: 3 }],
+    ['stop-first', 1, { exitCode: 1, answering: 0, started: 1 }],
+  ] as const) {
+    using site = new Site(1, { ...common, order, replicas });
+    await site.open();
+    await site.must('deploy', ...site.release('1'));
+    site.fault = 'answers 500';
+    const { exitCode, output } = await site.shell.run(['service:restart', SERVICE]);
+    await site.world.pass(AFTERWARDS_MS);
+    const { answering, faulty: started } = site;
+    assert.deepEqual({ exitCode, answering: answering.length, started }, expected, output);
+    assert.equal(site.ready.length, replicas);
+  }
 });

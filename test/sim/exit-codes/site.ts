@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { memoryProblems } from '../../../src/main/cli/testing/problems.ts';
 import { implement } from '../../../src/main/cluster/rpc/service.ts';
+import { BrokenRoutes } from '../../../src/main/network/https/core/broken-routes.ts';
 import { routesOf } from '../../../src/shared/model/routes/http-routes.ts';
 import { ListCertificatesResponse } from '../../../src/shared/wire/gen/certificates.ts';
 import {
@@ -64,6 +65,7 @@ export class Site implements Disposable {
   attempts = 0;
   readonly #manager: Manager;
   readonly #problems;
+  readonly #brokenRoutes: BrokenRoutes;
   /** The IDs of the tasks that answer 500. */
   readonly #failing = new Set<string>();
 
@@ -72,11 +74,13 @@ export class Site implements Disposable {
     const world = (this.world = new World(BigInt(seed), undefined, EPOCH_MS));
     const cluster = (this.cluster = new VolumeCluster(world, alone(world), 3));
     const { nowMs, turns } = world.time;
+    this.#brokenRoutes = new BrokenRoutes(nowMs);
+    cluster.stage.leader().answers = { hasBrokenRoute: this.#brokenRoutes.has };
     this.#problems = memoryProblems(cluster.stage.store, {}, { nowMs, wallMs: nowMs, turns });
     this.#manager = new Manager(cluster, new BackupTarget(cluster, new Writes()), [
       ...this.#problems.services,
       implement('Edge', {
-        ListRouteChecks: () => this.#checkRoute(),
+        ListRouteChecks: ({ serviceId }) => this.#checkRoute(serviceId),
         ListEntryNodes: () => ListEntryNodesResponse.create(),
       }),
       implement('Certificates', { ListCertificates: () => ListCertificatesResponse.create() }),
@@ -144,6 +148,11 @@ export class Site implements Disposable {
     return this.ready.filter(({ task }) => !this.#failing.has(task.id));
   }
 
+  /** How many tasks have ever answered 500. */
+  get faulty(): number {
+    return this.#failing.size;
+  }
+
   /** The tasks that run now answer 500 until they are replaced. */
   breakRunningTasks(): void {
     for (const { task } of this.running) this.#failing.add(task.id);
@@ -158,7 +167,7 @@ export class Site implements Disposable {
   }
 
   /** As an entry node, it asks each task and reports the worst response (EDG61). */
-  #checkRoute(): ListRouteChecksResponse {
+  #checkRoute(serviceId: string): ListRouteChecksResponse {
     const { ready, answering } = this;
     const response =
       ready.length === 0
@@ -166,7 +175,11 @@ export class Site implements Disposable {
         : { status: answering.length === ready.length ? 200 : 500 };
     const routes = routesOf(this.cluster.service(SERVICE)?.spec.annotations.labels ?? {});
     const checks = routes.map(({ host }) => ({ route: host, ...response }));
-    return ListRouteChecksResponse.create({ checks, node: 'n1' });
+    const checked = ListRouteChecksResponse.create({ checks, node: 'n1' });
+    this.cluster.stage.store.view((view) =>
+      this.#brokenRoutes.note(view, serviceId, checked.checks),
+    );
+    return checked;
   }
 
   [Symbol.dispose](): void {

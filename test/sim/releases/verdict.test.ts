@@ -38,9 +38,9 @@ async function stop(shop: Shop): Promise<void> {
   await shop.settle();
 }
 
-test('[EDG64] [EDG65] a change that breaks a route fails, and only a restart is undone', async () => {
+test('[EDG64] [EDG65] a change that breaks a route fails, and a rollback is not undone', async () => {
   for (const [verb, failure, image] of [
-    ['restart', 'rolled-back', 'web:2'],
+    ['restart', 'failed', 'web:2'],
     ['start', 'failed', 'web:2'],
     ['scale', 'failed', 'web:2'],
     ['rollback', 'failed', 'web:1'],
@@ -77,6 +77,28 @@ test('[EDG64] [EDG101] a route that failed before a change is excused only for i
       [before, after, result],
     );
   }
+});
+
+test('[EDG101] a maintenance page excuses a 503 after an undone release, and after a stop', async () => {
+  const shop = await Shop.open();
+  assert.match(await shop.deploy({ web: web('crash'), api: api('1') }), /^rolled-back/);
+  shop.status = 503;
+  assert.equal(await shop.deploy({ web: web('3'), api: api('1') }), 'ok');
+  await stop(shop);
+  assert.equal(await change(shop, 'start', 503), 'ok');
+});
+
+test('[EDG101] the 503 of a failed release that still runs excuses no later change', async () => {
+  const shop = await Shop.open();
+  const staying = { ...web('2'), deploy: { update_config: { failure_action: 'pause' } } };
+  const endsAfter = (method: string): boolean => {
+    if (method === 'UpdateService') shop.status = 503;
+    return false;
+  };
+  assert.match(await shop.deploy({ web: staying, api: api('1') }, { endsAfter }), /got 503/);
+  assert.equal(await change(shop, 'restart', 503), 'failed');
+  assert.match(await shop.deploy({ web: web('crash'), api: api('1') }), /^rolled-back/);
+  assert.match(await shop.deploy({ web: web('3'), api: api('1') }), /got 503/);
 });
 
 test("[EDG64] an earlier error fails no deploy that leaves the route's service alone", async () => {

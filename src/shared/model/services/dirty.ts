@@ -69,6 +69,12 @@ export const isDirty = (
 export const replacesRunningTasks = (from: ServiceSpec, to: ServiceSpec): boolean =>
   !compare(from.task, to.task).pulled || !deepEqual(from.endpoint, to.endpoint);
 
+/** Whether the service's last change is a forced restart, and nothing else. */
+export const hasOnlyRestarted = ({ spec, previousSpec: before }: Service): boolean =>
+  before !== undefined &&
+  before.task.forceUpdate !== spec.task.forceUpdate &&
+  deepEqual(before, { ...spec, task: { ...spec.task, forceUpdate: before.task.forceUpdate } });
+
 /** Whether a task with one spec is merely a restart of a task with the other. */
 export const isSameTask = (a: TaskSpec, b: TaskSpec): boolean => a === b || compare(a, b).pulled;
 
