@@ -114,8 +114,9 @@ function NodeAction({ node }: { readonly node: NodeRow }): VNode {
         >
           {open === 'drain' ? (
             <p>
-              This stops the node's {node.tasks === null ? 'tasks' : plural(node.tasks, 'task')}. A
-              task that no other node can run stays down until you activate the node again.
+              This moves the node's {node.tasks === null ? 'tasks' : plural(node.tasks, 'task')} to
+              other nodes. A task that no other node can run may stay down until you activate the
+              node again.
             </p>
           ) : (
             <p>The node accepts new tasks again. Tasks that run elsewhere do not move back.</p>

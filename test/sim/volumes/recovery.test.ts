@@ -340,8 +340,11 @@ test('[VMOV12] a drain tries the next node after a move went back, and gives up 
     const good = others.find(({ engine }) => engine.rejection === '');
     assert.equal(cluster.home(), good ?? home);
     assert.deepEqual(cluster.where(), [(good ?? home).engine.id]);
-    if (good === undefined)
-      assert.match(cluster.record().outcome?.error ?? '', /3 moves failed.*no such device/);
+    if (good !== undefined) continue;
+    const { outcome, epoch } = cluster.record();
+    assert.match(outcome?.error ?? '', /no such device/);
+    // Each of the two nodes is tried once.
+    assert.deepEqual([outcome?.gaveUp, epoch], [true, 5]);
   }
 });
 

@@ -18,7 +18,7 @@ const task = (state: TaskState, err = '', seconds = 2): Task =>
 test('[SVC125] a drain waits for replacements that start, and names those that cannot', () => {
   const crash = task(FAILED, 'exit 1');
   const cases: [Task[], atMs: number, warning: RegExp][] = [
-    [[task(RUNNING)], 61_000, /^$/],
+    [[task(RUNNING)], 63_000, /^$/],
     [[task(PENDING, 'no suitable node')], 70_000, /api.*no suitable node/],
     [[crash, crash, crash, task(STARTING)], 70_000, /exit 1/],
     [[task(STARTING)], 600_000, /still starting/],
@@ -26,6 +26,7 @@ test('[SVC125] a drain waits for replacements that start, and names those that c
   for (const [tasks, atMs, warning] of cases) {
     const replacements = new Replacements([task(RUNNING, '', 1)]);
     for (const ms of [0, 60_000]) assert.ok(!replacements.observe([task(STARTING)], ms));
+    assert.ok(!replacements.observe(tasks, 61_000));
     assert.ok(replacements.observe(tasks, atMs));
     assert.match(
       replacements

@@ -12,7 +12,7 @@ import {
 } from '../../../shared/wire/gen/types.ts';
 import { VolumeMode, VolumeRecordState } from '../../../shared/wire/gen/volume_records.ts';
 import { type NamedVolume, NamedVolumeStatus } from '../../../shared/wire/gen/volumes.ts';
-import { combined, CommandError } from '../command-error.ts';
+import { asCommandError, combined, CommandError } from '../command-error.ts';
 import { VolumeWatch, type WaitFlags } from './follow.ts';
 import { lostStandbyWarnings } from './lost-standbys.ts';
 import { warningsOf } from '../present/plan.ts';
@@ -26,7 +26,7 @@ import { changeServices } from '../../../shared/client/rollout/change.ts';
 import { awaitedPorts } from '../../../shared/model/readiness.ts';
 import { isServing } from '../../../shared/model/tasks/task-condition.ts';
 import { stackOf } from '../../../shared/stack/labels.ts';
-import { keptText, Replacements } from '../rollout/replacements.ts';
+import { Replacements } from '../rollout/replacements.ts';
 import { waitForServices } from '../rollout/wait.ts';
 import { confirm } from '../confirm.ts';
 import { requireRole } from '../require-role.ts';
@@ -132,36 +132,15 @@ export async function drain(
   const judged = services.filter(
     (each) => replacements.serviceIds.includes(each.id) && !excused.has(partOf(each)),
   );
-  const serviceIds = judged.map(({ id }) => id);
   const watch = new VolumeWatch(cluster, terminal, options);
-  const failures: CommandError[] = [];
-  const store = async (): Promise<readonly Service[]> => {
-    const moving = (await begin(cluster, options)) ? listed : [];
-    failures.push(
-      ...(await untilEmpty(cluster, watch, {
-        ...options,
-        moving,
-        outages,
-        replacements,
-        isOrdinary: isOrdinary.volume,
-      })),
-    );
-    if (force) return [];
-    await awaitReplacements(cluster, watch, replacements);
-    const { nodes } = await cluster.control.ListNodes({});
-    for (const { old, text } of replacements.unready(nodes))
-      if (serviceIds.includes(old.serviceId)) failures.push(new CommandError(text));
-      else terminal.err(warningsOf([text]));
-    const now = await tasksOf(cluster, replacements);
-    return failures.length > 0 ? [] : judged.filter((each) => hasRouteToJudge(each, now));
-  };
-  await changeServices(
-    cluster,
-    { verb: 'move', serviceIds, store },
-    {
-      follow: (moved, rules) => waitForServices(cluster, moved, { ...watch.options, ...rules }),
-    },
-  );
+  const failures = await moveAndJudge(cluster, terminal, watch, {
+    ...options,
+    listed,
+    judged,
+    outages,
+    replacements,
+    isOrdinary: isOrdinary.volume,
+  });
   failures.push(...stranded.map((text) => new CommandError(text)));
   failures.push(
     ...(await drainRecords(cluster, nodeId, { terminal, quiet: options.quiet }, watch)),
@@ -176,53 +155,109 @@ export async function drain(
 
 type Evacuation = DrainOptions &
   Pick<DrainCheck, 'outages'> & {
-    /** All volumes from before the drain, or none if it moves none. */
-    readonly moving: readonly NamedVolume[];
+    /** All volumes from before the drain. */
+    readonly listed: readonly NamedVolume[];
+    /** The services whose replacements must serve. */
+    readonly judged: readonly Service[];
     readonly isOrdinary: (volume: NamedVolume) => boolean;
     readonly replacements: Replacements;
   };
 
-/** Returns an error for each volume that was left with consent. @throws CommandError if a task keeps running */
+/** Returns the failures if the node is empty. @throws CommandError with all of them if it is not */
+async function moveAndJudge(
+  cluster: Cluster,
+  terminal: Terminal,
+  watch: VolumeWatch,
+  evacuation: Evacuation,
+): Promise<CommandError[]> {
+  const { nodeId, force, judged, replacements } = evacuation;
+  const serviceIds = judged.map(({ id }) => id);
+  const failures: CommandError[] = [];
+  let isStuck = false;
+  const store = async (): Promise<readonly Service[]> => {
+    const moving = (await begin(cluster, evacuation)) ? evacuation.listed : [];
+    const end = await untilEmpty(cluster, watch, evacuation, moving);
+    failures.push(...end.failures);
+    isStuck = end.isStuck;
+    if (force) return [];
+    if (isStuck) replacements.forgetStaying(await tasksOf(cluster, replacements));
+    await awaitReplacements(cluster, watch, replacements);
+    const { nodes } = await cluster.control.ListNodes({});
+    for (const { old, text } of replacements.unready(nodes))
+      if (serviceIds.includes(old.serviceId)) failures.push(new CommandError(text));
+      else terminal.err(warningsOf([text]));
+    const now = await tasksOf(cluster, replacements);
+    // A route that fails with another service of its stack would be a second error for one cause.
+    const troubled =
+      failures.length === 0 ? [] : judged.filter((each) => !hasLeft(each, now, nodeId));
+    return judged.filter(
+      (each) => hasRouteToJudge(each, now) && !troubled.map(partOf).includes(partOf(each)),
+    );
+  };
+  await changeServices(
+    cluster,
+    { verb: 'move', serviceIds, store },
+    { follow: (moved, rules) => waitForServices(cluster, moved, { ...watch.options, ...rules }) },
+  ).catch((error: unknown) => {
+    const failure = asCommandError(error);
+    throw failure === undefined || failures.length === 0 ? error : combined([failure, ...failures]);
+  });
+  if (isStuck) throwAll(failures);
+  return failures;
+}
+
+/** Returns an error for each volume and service that has stayed, and whether that ends the command. */
 async function untilEmpty(
   cluster: Cluster,
   watch: VolumeWatch,
   evacuation: Evacuation,
-): Promise<CommandError[]> {
-  const { nodeId, name, yes, force, outages, moving, isOrdinary, replacements } = evacuation;
+  moving: readonly NamedVolume[],
+): Promise<{ readonly failures: readonly CommandError[]; readonly isStuck: boolean }> {
+  const { nodeId, name, yes, force, outages, isOrdinary, replacements } = evacuation;
   const ids = moving.filter((volume) => isLeaving(volume, nodeId)).map(({ id }) => id);
-  // A preview's data gets the time to leave, but its tasks need not start on the new home.
+  let isKept = false;
+  const observe = async (): Promise<boolean> => {
+    const kept = replacements.kept(await tasksOf(cluster, replacements));
+    return (isKept ||= kept.length > 0);
+  };
+  const keptFailures = (): CommandError[] =>
+    replacements.keptTexts.map(
+      (text) => new CommandError(`cannot drain node ${name}: ${text}. ${wayOut(name)}`),
+    );
+  // A volume moves only after the tasks that depend on its service have left. A preview's data gets the time to
+  // leave, but its tasks need not start on the new home.
   const isAwaited = (volume: NamedVolume): boolean =>
-    isPending(volume, nodeId) && (isOrdinary(volume) || volume.record?.trial === undefined);
-  let kept: CommandError[] = [];
-  const isStuck = async (): Promise<boolean> => {
-    kept = replacements
-      .kept(await tasksOf(cluster, replacements))
-      .map(
-        (task) => new CommandError(`cannot drain node ${name}: ${keptText(task)}. ${wayOut(name)}`),
-      );
-    return kept.length > 0;
-  };
-  // A volume moves only after the tasks that depend on its service have left.
-  const requireProgress = async (): Promise<void> => {
-    if (await isStuck()) throwAll(kept);
-  };
-  const settled = ids.length === 0 ? [] : await watch.volumes(ids, isAwaited, requireProgress);
+    (!isKept || isMoving(volume)) &&
+    isPending(volume, nodeId) &&
+    (isOrdinary(volume) || volume.record?.trial === undefined);
+  const settled = ids.length === 0 ? [] : await watch.volumes(ids, isAwaited, observe);
   const volumes = settled.filter(isOrdinary);
-  const stayed = volumes.filter((volume) => hasStayed(volume, nodeId));
-  const hasConsent = yes || stayed.flatMap(boundServices).every((each) => outages.includes(each));
-  const failures = stayed.map(
-    (volume) => new CommandError(withAllTitles(failureOf(volume, hasConsent), moving)),
+  const stayed = volumes.filter(
+    (volume) =>
+      hasStayed(volume, nodeId) && (!isPending(volume, nodeId) || volume.record?.outcome?.error),
   );
-  if (!hasConsent) throwAll(failures);
+  const hasConsent = yes || stayed.flatMap(boundServices).every((each) => outages.includes(each));
+  const isLeft = hasConsent && !isKept;
+  const failures = stayed.map(
+    (volume) => new CommandError(withAllTitles(failureOf(volume, isLeft), moving)),
+  );
+  if (!isLeft) return { failures: [...failures, ...keptFailures()], isStuck: true };
   // The leader stops no task for a move that it has given up.
   if (settled.some((volume) => hasStayed(volume, nodeId) && volume.record?.outcome?.gaveUp))
     await cluster.volumes.Drain({ nodeId, leaveVolumes: true });
-  await watch.until(async () => (await isEmpty(cluster, nodeId, name)) || (await isStuck()));
-  if (force) return [...failures, ...kept];
-  if (kept.length > 0) throwAll([...failures, ...kept]);
-  await watch.services(volumes.filter((volume) => !stayed.includes(volume)));
-  return failures;
+  await watch.until(async () => (await isEmpty(cluster, nodeId, name)) || (await observe()));
+  if (isKept) return { failures: [...failures, ...keptFailures()], isStuck: !force };
+  if (!force) await watch.services(volumes.filter((volume) => !stayed.includes(volume)));
+  return { failures, isStuck: false };
 }
+
+const hasLeft = ({ id }: Service, tasks: readonly Task[], nodeId: string): boolean =>
+  tasks
+    .filter((task) => task.serviceId === id && task.desiredState <= TaskState.RUNNING)
+    .every((task) => task.nodeId !== nodeId && isServing(task, undefined));
+
+const isMoving = ({ record }: NamedVolume): boolean =>
+  record?.operation !== undefined || record?.trial !== undefined;
 
 /** A paused update, or another replica that fails, is not the drain's doing. */
 const hasRouteToJudge = ({ id, spec, updateStatus }: Service, tasks: readonly Task[]): boolean =>

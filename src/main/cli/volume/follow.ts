@@ -91,7 +91,7 @@ export class VolumeWatch {
   volumes(
     ids: readonly string[],
     isPending: (volume: NamedVolume) => boolean,
-    whilePending?: () => Promise<void>,
+    whilePending?: () => Promise<unknown>,
   ): Promise<readonly NamedVolume[]> {
     return this.#matching(({ id }) => ids.includes(id), isPending, whilePending);
   }
@@ -99,7 +99,7 @@ export class VolumeWatch {
   async #matching(
     matches: (volume: NamedVolume) => boolean,
     isPending: (volume: NamedVolume) => boolean,
-    whilePending?: () => Promise<void>,
+    whilePending?: () => Promise<unknown>,
   ): Promise<readonly NamedVolume[]> {
     let volumes: readonly NamedVolume[] = [];
     let isOver = false;

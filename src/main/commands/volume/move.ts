@@ -1,23 +1,32 @@
 /** `skein volume move`. */
 import { Args, Flags } from '@oclif/core';
+import { skeinCommand } from '../../../shared/client/diagnosis/diagnosis.ts';
 import { requireFeature } from '../../../shared/client/features.ts';
 import { findLiveNode } from '../../../shared/client/lookup.ts';
 import { withAllTitles } from '../../../shared/model/data/volume-titles.ts';
 import { VolumeStorage } from '../../../shared/wire/gen/volume_records.ts';
+import type { NamedVolume } from '../../../shared/wire/gen/volumes.ts';
 import { argument } from '../../cli/flags/arguments.ts';
 import { ClientCommand } from '../../cli/base-commands/client-command.ts';
+import { CommandError } from '../../cli/command-error.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { followOperation } from '../../cli/volume/follow.ts';
 import { findTrackedVolume, listVolumes, withTitledErrors } from '../../cli/volume/lookup.ts';
 import { operateOnVolumes } from '../../cli/volume/operate.ts';
 import { volumeWaitFlags } from '../../cli/volume/wait-flags.ts';
-import { timeoutMsOf } from '../../cli/rollout/wait.ts';
+import { NotConverged, timeoutMsOf } from '../../cli/rollout/wait.ts';
 import { warnOf } from '../../../shared/client/service-writes.ts';
 import { warnOn } from '../../cli/present/plan.ts';
 
 function storageOf(pool: boolean | undefined): VolumeStorage {
   if (pool === undefined) return VolumeStorage.UNCHANGED;
   return pool ? VolumeStorage.POOL : VolumeStorage.DOCKER;
+}
+
+/** @param volume as it was before the move */
+function wayBack({ name, hostname, isPooled }: NamedVolume, pool: boolean | undefined): string {
+  const storage = pool === undefined ? [] : [isPooled ? '--pool' : '--no-pool'];
+  return `To move the volume back: ${skeinCommand('volume', 'move', ...storage, name, hostname)}`;
 }
 
 export class VolumeMoveCommand extends ClientCommand {
@@ -65,6 +74,7 @@ export class VolumeMoveCommand extends ClientCommand {
       const all = await listVolumes(cluster);
       const say = (text: string): void => this.terminal.err(withAllTitles(text, all));
       const operation = { volumes: [volume], timeoutMs, detach: flags.detach };
+      let hasMoved = false;
       await operateOnVolumes(cluster, this.terminal, operation, async () => {
         const { operationId, names } = await withTitledErrors(all, () =>
           cluster.volumes.Move({ id, nodeId, storage: storageOf(pool) }),
@@ -86,7 +96,11 @@ export class VolumeMoveCommand extends ClientCommand {
             quiet: flags.quiet,
           }),
         );
+        hasMoved = true;
         return services;
+      }).catch((error: unknown) => {
+        if (!hasMoved || !(error instanceof NotConverged)) throw error;
+        throw new CommandError([...error.lines, wayBack(volume, pool)], error.exitCode);
       });
       this.print(args.volume);
     });

@@ -4312,6 +4312,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['from', 'from', 1, 'skein.v1.VolumePlace', 'optional'],
     ['services', 'services', 2, 'skein.v1.MovedService', 'repeated'],
     ['failed_node_ids', 'failedNodeIds', 3, 'string', 'repeated'],
+    ['unfit_node_ids', 'unfitNodeIds', 4, 'string', 'repeated'],
     ['storage', 'storage', 140, 'skein.v1.VolumeStorage', 'optional'],
   ],
   'skein.v1.MovedService': [
@@ -4335,6 +4336,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['failed_node_ids', 'failedNodeIds', 6, 'string', 'repeated'],
     ['gave_up', 'gaveUp', 7, 'bool', 'optional'],
     ['is_revert', 'isRevert', 8, 'bool', 'optional'],
+    ['unfit_node_ids', 'unfitNodeIds', 9, 'string', 'repeated'],
   ],
   'skein.v1.VolumeStandby': [
     ['place', 'place', 1, 'skein.v1.VolumePlace', 'optional'],

@@ -1525,10 +1525,11 @@ export type MoveTrial = {
   readonly from: VolumePlace | undefined;
   readonly services: readonly MovedService[];
   readonly failedNodeIds: readonly string[];
+  readonly unfitNodeIds: readonly string[];
   readonly storage: VolumeStorage;
 };
 
-const KNOWN_MoveTrial: ReadonlySet<number> = new Set([1, 2, 3, 140]);
+const KNOWN_MoveTrial: ReadonlySet<number> = new Set([1, 2, 3, 4, 140]);
 export const MoveTrial: Codec<MoveTrial> = {
   name: 'skein.v1.MoveTrial',
   create(init: Init<MoveTrial> = {}): MoveTrial {
@@ -1536,6 +1537,7 @@ export const MoveTrial: Codec<MoveTrial> = {
       from: init.from === undefined ? undefined : VolumePlace.create(init.from),
       services: (init.services ?? []).map((v) => MovedService.create(v)),
       failedNodeIds: [...(init.failedNodeIds ?? [])],
+      unfitNodeIds: [...(init.unfitNodeIds ?? [])],
       storage: init.storage ?? 0,
     };
   },
@@ -1546,6 +1548,10 @@ export const MoveTrial: Codec<MoveTrial> = {
     if (m.storage !== 0) {
       w.signed(m.storage);
       w.varint(1120);
+    }
+    for (let i = m.unfitNodeIds.length - 1; i >= 0; i -= 1) {
+      w.string(m.unfitNodeIds[i]!);
+      w.varint(34);
     }
     for (let i = m.failedNodeIds.length - 1; i >= 0; i -= 1) {
       w.string(m.failedNodeIds[i]!);
@@ -1569,6 +1575,7 @@ export const MoveTrial: Codec<MoveTrial> = {
     let _from: VolumePlace | undefined;
     const _services: MovedService[] = [];
     const _failedNodeIds: string[] = [];
+    const _unfitNodeIds: string[] = [];
     let _storage: VolumeStorage = 0;
     while (r.position < end) {
       const tag = r.tag();
@@ -1584,6 +1591,9 @@ export const MoveTrial: Codec<MoveTrial> = {
         case 26:
           _failedNodeIds.push(r.string());
           break;
+        case 34:
+          _unfitNodeIds.push(r.string());
+          break;
         case 1120:
           _storage = r.int32() as VolumeStorage;
           break;
@@ -1595,6 +1605,7 @@ export const MoveTrial: Codec<MoveTrial> = {
       from: _from,
       services: _services,
       failedNodeIds: _failedNodeIds,
+      unfitNodeIds: _unfitNodeIds,
       storage: _storage,
     };
   },
@@ -1751,9 +1762,10 @@ export type VolumeOutcome = {
   readonly failedNodeIds: readonly string[];
   readonly gaveUp: boolean;
   readonly isRevert: boolean;
+  readonly unfitNodeIds: readonly string[];
 };
 
-const KNOWN_VolumeOutcome: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8]);
+const KNOWN_VolumeOutcome: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8, 9]);
 export const VolumeOutcome: Codec<VolumeOutcome> = {
   name: 'skein.v1.VolumeOutcome',
   create(init: Init<VolumeOutcome> = {}): VolumeOutcome {
@@ -1766,12 +1778,17 @@ export const VolumeOutcome: Codec<VolumeOutcome> = {
       failedNodeIds: [...(init.failedNodeIds ?? [])],
       gaveUp: init.gaveUp ?? false,
       isRevert: init.isRevert ?? false,
+      unfitNodeIds: [...(init.unfitNodeIds ?? [])],
     };
   },
   encode: (message) => encodeWith(VolumeOutcome.write, message),
   decode: (bytes) => decodeWith('skein.v1.VolumeOutcome', VolumeOutcome.read, bytes),
   write(w: Writer, m: VolumeOutcome): void {
     let mark = 0;
+    for (let i = m.unfitNodeIds.length - 1; i >= 0; i -= 1) {
+      w.string(m.unfitNodeIds[i]!);
+      w.varint(74);
+    }
     if (m.isRevert !== false) {
       w.bool(m.isRevert);
       w.varint(64);
@@ -1817,6 +1834,7 @@ export const VolumeOutcome: Codec<VolumeOutcome> = {
     const _failedNodeIds: string[] = [];
     let _gaveUp: boolean = false;
     let _isRevert: boolean = false;
+    const _unfitNodeIds: string[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -1845,6 +1863,9 @@ export const VolumeOutcome: Codec<VolumeOutcome> = {
         case 64:
           _isRevert = r.bool();
           break;
+        case 74:
+          _unfitNodeIds.push(r.string());
+          break;
         default:
           r.skip(tag, KNOWN_VolumeOutcome);
       }
@@ -1858,6 +1879,7 @@ export const VolumeOutcome: Codec<VolumeOutcome> = {
       failedNodeIds: _failedNodeIds,
       gaveUp: _gaveUp,
       isRevert: _isRevert,
+      unfitNodeIds: _unfitNodeIds,
     };
   },
 };

@@ -139,7 +139,7 @@ function* ofTasks(facts: Facts, service: Service, data: ServiceData | undefined)
       severity: isDown ? 'outage' : 'risk',
       hosts: [],
       text: `service ${name} is already ${isDown ? 'down' : 'degraded'}${cause ? `: ${cause.reason}` : ''}`,
-      advice: `Find the cause: ${cause?.command || skeinCommand('service', 'ps', name)}`,
+      advice: `Begin with: ${cause?.command || skeinCommand('service', 'ps', name)}`,
     };
   }
   if (host === undefined) return;

@@ -11,6 +11,7 @@ import type { Rules } from './core/rules.ts';
 import { findsNoNode, newestFirst } from './core/tasks.ts';
 import type { SlotVolumes } from './core/volume-wait.ts';
 import { mustStopFirst } from './default-order.ts';
+import type { GroupPulls } from './group-pulls.ts';
 import type { Predecessors } from './predecessors.ts';
 
 type Slot = {
@@ -20,7 +21,13 @@ type Slot = {
   readonly volumes: SlotVolumes | undefined;
 };
 
-export function leavingIn(view: View, slot: Slot, predecessors: Predecessors): Leaving | undefined {
+type Sources = { readonly predecessors: Predecessors; readonly groupPulls: GroupPulls };
+
+export function leavingIn(
+  view: View,
+  slot: Slot,
+  { predecessors, groupPulls }: Sources,
+): Leaving | undefined {
   const { service, rules, rows, volumes } = slot;
   if (rules.isGlobal || rules.isJob || !hasComposeDefaults(service.spec.annotations))
     return undefined;
@@ -28,10 +35,14 @@ export function leavingIn(view: View, slot: Slot, predecessors: Predecessors): L
   const row = newestFirst(rows).findLast((each) => isServing(each, view.nodes.get(each.nodeId)));
   const node = row && view.nodes.get(row.nodeId);
   if (row === undefined || node === undefined || !isDrained(node)) return undefined;
-  // Skip a task whose volumes are being moved, or that must share a host with other services. It
-  // changes node together with those volumes or services.
+  // A task whose volumes are being moved changes node together with them.
   if (volumes?.outlastsDrain(row) === true || volumes?.mustStop(row) === true) return undefined;
-  if (hostGroupOf(view, service).length > 1) return undefined;
+  const isExpendable = isOfPreview(view, service);
+  if (hostGroupOf(view, service).length > 1) {
+    const groupFailure = isExpendable ? undefined : groupPulls.obstacle(view, service);
+    if (groupFailure === undefined) return undefined;
+    return { row, order: () => undefined, isExpendable, groupFailure };
+  }
   const order = (): Order | undefined => {
     if (mustStopFirst(view, service, [row])) return { startsFirst: false };
     const asInUpdate = predecessors.orderOf(slot, row, node);
@@ -41,7 +52,7 @@ export function leavingIn(view: View, slot: Slot, predecessors: Predecessors): L
       awaitsOtherReplica(view, row);
     return waits ? undefined : asInUpdate;
   };
-  return { row, order, isExpendable: isOfPreview(view, service) };
+  return { row, order, isExpendable };
 }
 
 /** Whether to wait for another replica: none serves on an undrained node yet, but one may soon. */

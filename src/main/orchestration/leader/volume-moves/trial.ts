@@ -103,10 +103,12 @@ function goBack(
   outcome: VolumeOutcome,
 ): Action {
   const { view, env, log } = context;
-  const undoes = afterFailure(outcome, outcome.error, [
-    ...(trial?.failedNodeIds ?? []),
-    home?.nodeId ?? '',
-  ]);
+  const { failedNodeIds = [], unfitNodeIds = [] } = trial ?? {};
+  const nodeId = home?.nodeId ?? '';
+  // Another attempt on this node would be another outage.
+  const unfit = outcome.cause === VolumeOperationCause.USER ? [] : [...unfitNodeIds, nodeId];
+  const attempt = { ...outcome, unfitNodeIds: unfit };
+  const undoes = afterFailure(attempt, outcome.error, [...failedNodeIds, nodeId]);
   const problem = whyImmovable(view, members, trial?.from?.nodeId === home?.nodeId);
   return {
     write: (tx) => {

@@ -310,6 +310,21 @@ test('[BIND1] a job that runs one task at a time waits for the home of its direc
   assert.match((await lab.place('job')).outcome, /^waiting for directory \/srv\/db.*\(down\)/);
 });
 
+test('[BIND10] a reader whose empty directory is on an unavailable node names that node', async () => {
+  await using lab = await open({ 'a /srv/media': 'empty' });
+  const first = await lab.deploy(specOf('web', ['/srv/media:ro']));
+  await lab.start(first.id);
+  await lab.end(first.id);
+  await lab.cluster.store.update((tx) => {
+    const node = tx.nodes.get('a') ?? assert.fail();
+    tx.nodes.update({ ...node, spec: { ...node.spec, availability: NodeSpecAvailability.DRAIN } });
+  });
+  assert.match(
+    (await lab.place('web')).outcome,
+    /is on node a \(drained\)\. Make that node available/,
+  );
+});
+
 test('[BIND10] a reader fails over only to a node with content', async () => {
   await using lab = await open({ 'a /srv/media': 'content', 'b /srv/media': 'empty' });
   const first = await lab.deploy(specOf('web', ['/srv/media:ro']));

@@ -273,7 +273,8 @@ function* ofMoves(view: View, volume: Volume, nowMs: number): Iterable<Finding> 
       outcome.cause === VolumeOperationCause.USER
         ? nowMs - sinceMs < RECENT_MS
         : causeToMove(view, volume) !== undefined;
-    const advice = outcome.cause === VolumeOperationCause.DRAIN ? `. ${KEPT_BY_DRAIN}` : '';
+    const advice =
+      outcome.cause === VolumeOperationCause.DRAIN && outcome.gaveUp ? `. ${KEPT_BY_DRAIN}` : '';
     const reason = `cannot ${operationVerb(outcome)} the volume: ${outcome.error}${advice}`;
     if (isListed) yield { code: 'move-failed', sinceMs, reason, command };
   }

@@ -95,7 +95,7 @@ type Attempts = SlotState & { readonly head: TaskRow; readonly attempts: readonl
 /** A task for which this is false cannot give a healthy slot a problem. */
 export function isSuspect(row: TaskRow, isOnDownNode: boolean): boolean {
   if (row.desiredState >= TaskState.REMOVE) return false;
-  if (isOnDownNode || row.err !== '') return true;
+  if (isOnDownNode || row.err !== '' || row.message.startsWith(MOVE_FAILED)) return true;
   return row.state !== TaskState.RUNNING && row.state !== TaskState.SHUTDOWN;
 }
 

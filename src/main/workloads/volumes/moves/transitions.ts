@@ -89,6 +89,7 @@ export const stranded = (undone: VolumeOutcome, why: string, nowMs: number): Vol
   at: timestampOf(nowMs),
   error: `${undone.error}. The volume cannot go back: ${why}`,
   failedNodeIds: [],
+  unfitNodeIds: [],
   gaveUp: false,
 });
 
@@ -129,7 +130,11 @@ export function failed(record: Operated, error: string, nowMs: number): Transiti
   const ended = calledOff(record, error, nowMs);
   if (operation.cause === VolumeOperationCause.USER) return ended;
   const failedNodeIds = [...(record.outcome?.failedNodeIds ?? []), operation.target?.nodeId ?? ''];
-  const outcome = afterFailure(outcomeOf(operation, nowMs), error, failedNodeIds);
+  const attempt = {
+    ...outcomeOf(operation, nowMs),
+    unfitNodeIds: record.outcome?.unfitNodeIds ?? [],
+  };
+  const outcome = afterFailure(attempt, error, failedNodeIds);
   return { ...ended, record: { ...ended.record, outcome } };
 }
 
@@ -298,8 +303,9 @@ export function finished(record: Operated, { replacedBytes, wasHome, nowMs }: Sw
     : `to node ${target?.hostname ?? ''}`;
   const back = `The volume went back ${where}`;
   const outcome = undoes ? { ...undoes, at: done.at, error: `${undoes.error}. ${back}` } : done;
-  const failedNodeIds = record.outcome?.failedNodeIds ?? [];
-  const trial = services.length === 0 ? undefined : { from, storage, services, failedNodeIds };
+  const { failedNodeIds = [], unfitNodeIds = [] } = record.outcome ?? {};
+  const trial =
+    services.length === 0 ? undefined : { from, storage, services, failedNodeIds, unfitNodeIds };
   return { record: { ...record, operation: undefined, outcome, setAside, trial } };
 }
 

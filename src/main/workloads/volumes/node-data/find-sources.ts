@@ -188,6 +188,9 @@ class Narrowing {
     }
     if (this.#keep((node) => silent.includes(node))) return undefined;
     if (hasStartedWith(source)) {
+      const former = this.#candidates.filter(usable);
+      if (former.length > 0 && !former.some(isAvailable))
+        return `is on ${nodesText(former)}. Make that node available, or copy the directory to another`;
       const where = silent.length > 0 ? `may be on ${nodesText(silent)}, and ` : '';
       return `${where}is on no node that can take the task. Restore it on one of them`;
     }

@@ -26,7 +26,7 @@ const DEADLINE_MS = { placed: 60_000, running: 600_000 } as const;
 /** How long a drain keeps the old task while the new task waits for a node or a dependency. */
 const DRAIN_WAIT_MS = { node: 10_000, dependency: 60_000 } as const;
 /** How long a drain keeps a failed new task before it tries another. */
-const RETRY_MS = 5000;
+export const RETRY_MS = 5000;
 
 /** A running task on a drained node that may stay until its replacement serves. */
 export type Leaving = {
@@ -39,6 +39,8 @@ export type Leaving = {
    * serve.
    */
   readonly order: () => Order | undefined;
+  /** Why its host group cannot leave; empty while the group's images are being pulled. */
+  readonly groupFailure?: string;
 };
 
 export type Order = { readonly startsFirst: boolean; readonly succession?: Succession | undefined };
