@@ -108,7 +108,12 @@ export class RebalanceCommand extends ClientCommand {
   async #move(cluster: Cluster, moves: readonly TaskMove[], options: MoveOptions): Promise<void> {
     const failures: string[] = [];
     let moved = 0;
-    for await (const event of moveTasks(cluster, moves, options)) {
+    const shown = new Set<TaskMove>();
+    const onWait = (move: TaskMove, cause: string): void => {
+      if (!shown.has(move)) this.terminal.err(`The replacement of ${taskName(move)}: ${cause}\n`);
+      shown.add(move);
+    };
+    for await (const event of moveTasks(cluster, moves, { ...options, onWait })) {
       if (event.type === 'moved') moved += 1;
       if (event.type === 'failed') failures.push(eventText(event));
       if (this.#isJson) this.print(JSON.stringify(event));

@@ -1,5 +1,6 @@
 /** Plans a rebalancing, and makes its moves. The leader carries out each move by itself once it has begun. */
 import { MOVE_FAILED } from '../model/placement/rebalance.ts';
+import { UNLIKE_OLD_TASK } from '../model/services/succession.ts';
 import { Code, hasCode, unless } from '../rpc/errors.ts';
 import type { RebalancePlan, TaskMove } from '../wire/gen/operator.ts';
 import { NodeStatusState, TaskState } from '../wire/gen/types.ts';
@@ -34,6 +35,8 @@ export type MoveOptions = {
   /** For all moves together. 0, the default, waits without a limit. */
   readonly timeoutMs?: number;
   readonly signal?: AbortSignal;
+  /** Called repeatedly while a new task waits because it answers with a 5xx status. */
+  readonly onWait?: (move: TaskMove, cause: string) => void;
 };
 
 /** Moves that are in progress at once. */
@@ -49,7 +52,7 @@ const PARALLEL_MAX = 8;
 export async function* moveTasks(
   cluster: Cluster,
   moves: readonly TaskMove[],
-  { timeoutMs = 0, signal }: MoveOptions = {},
+  { timeoutMs = 0, signal, onWait }: MoveOptions = {},
 ): AsyncGenerator<MoveEvent, void> {
   const { clock } = cluster;
   const deadlineMs = timeoutMs > 0 ? clock.nowMs() + timeoutMs : Infinity;
@@ -77,7 +80,9 @@ export async function* moveTasks(
       }
       await clock.sleep(POLL_MS, signal);
       const events = await ask(() =>
-        Promise.all(Array.from(open, ([move, newTaskId]) => outcomeOf(cluster, move, newTaskId))),
+        Promise.all(
+          Array.from(open, ([move, newTaskId]) => outcomeOf(cluster, move, newTaskId, onWait)),
+        ),
       );
       yield* events.filter((event) => event !== undefined).map(note);
     }
@@ -112,6 +117,7 @@ async function outcomeOf(
   { control }: Cluster,
   move: TaskMove,
   newTaskId: string,
+  onWait: MoveOptions['onWait'],
 ): Promise<MoveEvent | undefined> {
   const { tasks } = await control.ListTasks({ filters: { idPrefixes: [move.taskId, newTaskId] } });
   const [old, next] = [move.taskId, newTaskId].map((id) => tasks.find((task) => task.id === id));
@@ -123,6 +129,7 @@ async function outcomeOf(
       : next?.status.err || 'the new task was stopped before the move had finished';
     return { type: 'failed', move, cause };
   }
+  if (next.status.err.endsWith(UNLIKE_OLD_TASK)) onWait?.(move, next.status.err);
   if (isOldWanted || next.status.state !== TaskState.RUNNING) return undefined;
   if (old !== undefined && old.status.state <= TaskState.RUNNING) {
     const response = await unless(Code.NOT_FOUND, control.GetNode({ nodeId: old.nodeId }));

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createServer, type Socket } from 'node:net';
 import { test, type TestContext } from 'node:test';
-import { replyingPorts } from './answers-requests.ts';
+import { pageStatus, replyingPorts } from './answers-requests.ts';
 
 async function serve(t: TestContext, reply: (socket: Socket, request: string) => void) {
   const server = createServer((socket) =>
@@ -43,4 +43,14 @@ test('[DOC96] the request to a routed service names its site', async (t) => {
     socket.end(request.includes('\r\nHost: shop.test\r\n') ? 'HTTP/1.1 200 OK\r\n\r\n' : ''),
   );
   assert.deepEqual(await replyingPorts('127.0.0.1', [port], 'shop.test'), [port]);
+});
+
+test('[SVC151] a page is requested as the proxy would, and only HTTP has a status', async (t) => {
+  const page = { host: 'shop.test', path: '/api', scheme: 'https' };
+  const expected = 'GET /api HTTP/1.1\r\nHost: shop.test\r\nX-Forwarded-Proto: https\r\n';
+  const port = await serve(t, (socket, request) =>
+    socket.end(request.startsWith(expected) ? 'HTTP/1.1 503 Busy\r\n\r\n' : '-ERR unknown 200'),
+  );
+  assert.equal(await pageStatus('127.0.0.1', { ...page, port }), 503);
+  assert.equal(await pageStatus('127.0.0.1', { ...page, port, path: '/' }), undefined);
 });

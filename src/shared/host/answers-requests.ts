@@ -1,22 +1,30 @@
-/** Finds out whether a container's port replies to an HTTP request, with any status. */
+/** Finds out whether a container's port replies to an HTTP request, and with which status. */
 import { connect } from 'node:net';
+import type { PageRequest } from '../wire/gen/routes.ts';
 
 const REPLY_MS = 3000;
 const REPLY_START = 'HTTP/';
+const UNTIL_STATUS = 'HTTP/1.1 200'.length;
 
-const answersRequests = (host: string, port: number, request: string): Promise<boolean> =>
+/** The first characters of the reply; empty if fewer arrive. */
+const startOfReply = (
+  host: string,
+  port: number,
+  request: string,
+  length: number,
+): Promise<string> =>
   new Promise((resolve) => {
     let start = '';
     const socket = connect({ host, port, signal: AbortSignal.timeout(REPLY_MS) });
     socket.setEncoding('latin1').write(request);
     socket.on('data', (text: string) => {
-      start = (start + text).slice(0, REPLY_START.length);
-      if (start.length < REPLY_START.length) return;
-      resolve(start === REPLY_START);
+      start = (start + text).slice(0, length);
+      if (start.length < length) return;
+      resolve(start);
       // The rest is read, because a reset would be an error in the server's log.
       socket.end();
     });
-    socket.on('error', () => resolve(false)).on('close', () => resolve(false));
+    socket.on('error', () => resolve('')).on('close', () => resolve(''));
   });
 
 /**
@@ -30,6 +38,22 @@ export async function replyingPorts(
   site = '',
 ): Promise<number[]> {
   const request = `OPTIONS / HTTP/1.1\r\n${site && `Host: ${site}\r\nConnection: close\r\n`}\r\n`;
-  const replies = await Promise.all(ports.map((port) => answersRequests(host, port, request)));
-  return ports.filter((_, at) => replies[at]);
+  const replies = await Promise.all(
+    ports.map((port) => startOfReply(host, port, request, REPLY_START.length)),
+  );
+  return ports.filter((_, at) => replies[at] === REPLY_START);
 }
+
+/** Undefined without a reply in HTTP/1. */
+export async function pageStatus(
+  address: string,
+  { port, host, path, scheme }: PageRequest,
+): Promise<number | undefined> {
+  const headers = `Host: ${host}\r\nX-Forwarded-Proto: ${scheme}\r\nConnection: close\r\n`;
+  const request = `GET ${path} HTTP/1.1\r\n${headers}\r\n`;
+  const start = await startOfReply(address, port, request, UNTIL_STATUS);
+  return /^HTTP\/1\.\d \d{3}$/.test(start) ? Number(start.slice(-3)) : undefined;
+}
+
+export const isWorking = (status: number | undefined): boolean =>
+  status !== undefined && status < 500;

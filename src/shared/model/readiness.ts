@@ -1,4 +1,5 @@
 /** What a task must do before it counts as running, and how long that may take. */
+import type { PageRequest } from '../wire/gen/routes.ts';
 import type { ServiceSpec } from '../wire/gen/specs.ts';
 import { hasComposeDefaults } from './compose-defaults.ts';
 import { parseTimerMs } from './quantities.ts';
@@ -48,6 +49,18 @@ export const probeHostOf = (labels: Labels): string =>
   routesOf(labels)
     .find(({ redirect }) => redirect === '')
     ?.host.replace('*', 'www') ?? '';
+
+/** For each routed port, the request for its first route. */
+export const pagesOf = (labels: Labels): PageRequest[] =>
+  routesOf(labels)
+    .filter(({ redirect }) => redirect === '')
+    .filter(({ port }, at, all) => all.findIndex((each) => each.port === port) === at)
+    .map(({ port, host, path, stripPath, tls }) => ({
+      port,
+      host: host.replace('*', 'www'),
+      path: (!stripPath && path) || '/',
+      scheme: tls === 'off' ? 'http' : 'https',
+    }));
 
 /** The ports of routes and of `expose`. */
 const labeledPorts = (labels: Labels): readonly number[] =>

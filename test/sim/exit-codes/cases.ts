@@ -14,6 +14,8 @@ export type Case = {
   readonly effect?: 'stops' | 'starts';
   /** Whether it only replaces the tasks by equal ones. */
   readonly restarts?: true;
+  /** Whether it moves tasks to other nodes. */
+  readonly moves?: true;
   /** Before the first deploy. */
   readonly arrange?: (site: Site) => Promise<void>;
   /** After the first deploy, while the service is healthy. */
@@ -51,7 +53,7 @@ const rollback: Omit<Case, 'name'> = {
   words: () => ['--yes', 'shop', '1'],
 };
 
-const drain: Omit<Case, 'name' | 'words'> = { pasts: ['healthy'] };
+const drain: Omit<Case, 'name' | 'words'> = { pasts: ['healthy'], moves: true };
 
 const stop: Omit<Case, 'name' | 'words'> = { pasts: ANY, effect: 'stops' };
 
@@ -93,6 +95,7 @@ export const CASES: readonly Case[] = [
   { name: 'node:retire', ...drain, words: ({ busyNode }) => ['--yes', '--no-uninstall', busyNode] },
   {
     name: 'rebalance',
+    moves: true,
     needs: { replicas: 3, order: 'start-first', hasVolume: false },
     pasts: ['healthy'],
     arrange: (site) => setOthers(site, NodeSpecAvailability.PAUSE),

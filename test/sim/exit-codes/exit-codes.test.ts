@@ -63,17 +63,18 @@ function brokenPromise(site: Site, { of, shape }: Scenario): string | undefined 
   return undefined;
 }
 
+const startsFirst = ({ order, hasRoute, hasVolume }: Shape): boolean =>
+  !hasVolume && (order === 'start-first' || (order === undefined && hasRoute));
+
 /** How the containers differ from what a failed restart of a healthy service promises. */
 async function lostByRestart(
   site: Site,
   served: readonly Container[],
   exitCode: number,
 ): Promise<string | undefined> {
-  const { order, hasRoute, hasVolume } = site.shape;
   if (exitCode === 5 && site.answering.length < Math.max(served.length, site.ready.length))
     return 'the previous version does not serve';
-  const startsFirst = !hasVolume && (order === 'start-first' || (order === undefined && hasRoute));
-  if (!startsFirst) return undefined;
+  if (!startsFirst(site.shape)) return undefined;
   await site.world.pass(AFTERWARDS_MS);
   const lost = served.filter(({ isRunning }) => !isRunning).length;
   return lost > 0 ? `${lost} of ${served.length} old tasks have stopped` : undefined;
@@ -91,6 +92,13 @@ async function play(seed: number, scenario: Scenario, fault: Fault): Promise<str
   if (exitCode !== 0 && fault !== 'none' && of.restarts && past === 'healthy') {
     const lost = await lostByRestart(site, served, exitCode);
     return lost && `exits with ${exitCode}, but ${lost}\n${output}`;
+  }
+  if (exitCode !== 0 && fault === 'answers 500' && of.moves && startsFirst(shape)) {
+    await site.world.pass(AFTERWARDS_MS);
+    const isIntact = site.answering.length === served.length && site.ready.length === served.length;
+    if (!isIntact)
+      return `exits with ${exitCode}, but the old tasks no longer serve alone\n${output}`;
+    return output.includes('answers 500') ? undefined : `does not name the cause\n${output}`;
   }
   if (exitCode !== 0) return fault === 'none' ? `exits with ${exitCode}\n${output}` : undefined;
   const startsTasks = of.effect === 'starts' || (of.effect !== 'stops' && past !== 'stopped');
@@ -147,5 +155,22 @@ test('[EDG103] [EDG104] a restart whose new tasks answer 500 keeps the old tasks
     const { answering, faulty: started } = site;
     assert.deepEqual({ exitCode, answering: answering.length, started }, expected, output);
     assert.equal(site.ready.length, replicas);
+  }
+});
+
+test('[SVC151] a move keeps a task whose replacement answers 500, unless it does so itself', async () => {
+  const common = { hasHealthCheck: false, hasRoute: true, hasVolume: false, crashesAfterMs: 0 };
+  const shape = { ...common, order: undefined, replicas: 3 };
+  for (const of of CASES.filter(({ name }) => name === 'node:drain' || name === 'rebalance')) {
+    assert.equal(await play(1, { of, shape, past: 'healthy' }, 'answers 500'), undefined);
+    using site = new Site(1, shape);
+    await prepare(site, { of, shape, past: 'failing' });
+    site.fault = 'answers 500';
+    const before = site.running;
+    const { output } = await site.shell.run([of.name, ...of.words(site)]);
+    assert.ok(
+      before.some(({ isRunning }) => !isRunning),
+      output,
+    );
   }
 });

@@ -4,13 +4,15 @@ import { memoryProblems } from '../../../src/main/cli/testing/problems.ts';
 import { implement } from '../../../src/main/cluster/rpc/service.ts';
 import { BrokenRoutes } from '../../../src/main/network/https/core/broken-routes.ts';
 import { routesOf } from '../../../src/shared/model/routes/http-routes.ts';
+import { UNLIKE_OLD_TASK, workingPortsOf } from '../../../src/shared/model/services/succession.ts';
 import { ListCertificatesResponse } from '../../../src/shared/wire/gen/certificates.ts';
 import {
   ListEntryNodesResponse,
   ListRouteChecksResponse,
 } from '../../../src/shared/wire/gen/edge.ts';
-import { Network } from '../../../src/shared/wire/gen/objects.ts';
+import { Network, type Task } from '../../../src/shared/wire/gen/objects.ts';
 import { StatusResponse } from '../../../src/shared/wire/gen/operations.ts';
+import { InspectPortsResponse } from '../../../src/shared/wire/gen/routes.ts';
 import { TaskState } from '../../../src/shared/wire/gen/types.ts';
 import { alone } from '../leader/alone.ts';
 import { VolumeCluster } from '../volumes/cluster.ts';
@@ -38,6 +40,8 @@ export type Shape = {
   readonly crashesAfterMs: number;
 };
 
+const START_TIMEOUT_MS = 10_000;
+const STILL_FAILS = `start timeout: port 80 still answers 500, ${UNLIKE_OLD_TASK}`;
 const NO_IMAGE = 'failed to pull the image: the registry does not answer';
 
 function composeFile(shape: Shape, tag: string): string {
@@ -75,7 +79,14 @@ export class Site implements Disposable {
     const cluster = (this.cluster = new VolumeCluster(world, alone(world), 3));
     const { nowMs, turns } = world.time;
     this.#brokenRoutes = new BrokenRoutes(nowMs);
-    cluster.stage.leader().answers = { hasBrokenRoute: this.#brokenRoutes.has };
+    cluster.stage.leader().answers = {
+      hasBrokenRoute: this.#brokenRoutes.has,
+      inspectPorts: (_, { taskId, pages }) => {
+        const ports = shape.hasRoute ? [80] : [];
+        const workingPorts = this.#failing.has(taskId) ? [] : pages.map(({ port }) => port);
+        return Promise.resolve(InspectPortsResponse.create({ ports, workingPorts }));
+      },
+    };
     this.#problems = memoryProblems(cluster.stage.store, {}, { nowMs, wallMs: nowMs, turns });
     this.#manager = new Manager(cluster, new BackupTarget(cluster, new Writes()), [
       ...this.#problems.services,
@@ -96,7 +107,8 @@ export class Site implements Disposable {
       this.runners.set(engine.id, runner);
       runner.pullError = pullError;
       engine.rejectionOf = () => pullError() ?? '';
-      engine.staysStarting = () => shape.hasHealthCheck && this.fault === 'crashes';
+      engine.staysStarting = (task) =>
+        (shape.hasHealthCheck && this.fault === 'crashes') || this.#isHeldBack(task);
       engine.isSkein = true;
       engine.plugins = [{ type: 'Network', name: 'overlay' }];
       engine.stopMs = 500;
@@ -158,8 +170,17 @@ export class Site implements Disposable {
     for (const { task } of this.running) this.#failing.add(task.id);
   }
 
+  /** As a node does, it gives a moved task no requests while its route fails. */
+  #isHeldBack({ id, annotations }: Task): boolean {
+    return this.#failing.has(id) && workingPortsOf(annotations.labels).length > 0;
+  }
+
   #start(engine: SimulatedEngine, container: Container): void {
     if (this.fault === 'answers 500') this.#failing.add(container.task.id);
+    if (this.#isHeldBack(container.task))
+      this.world.after(START_TIMEOUT_MS, () => {
+        if (container.isRunning) engine.crash(container, STILL_FAILS);
+      });
     if (this.fault !== 'crashes') return;
     this.world.after(this.shape.crashesAfterMs, () => {
       if (container.isRunning) engine.crash(container, 'task: non-zero exit (1)');

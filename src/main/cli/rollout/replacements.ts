@@ -2,7 +2,8 @@
 import { nodeName, skeinCommand } from '../../../shared/client/diagnosis/diagnosis.ts';
 import { storePullHint } from '../../../shared/model/images/stored-images.ts';
 import { MOVE_FAILED } from '../../../shared/model/placement/rebalance.ts';
-import { firstAwaited, taskCause } from '../../../shared/model/tasks/task-cause.ts';
+import { UNLIKE_OLD_TASK } from '../../../shared/model/services/succession.ts';
+import { CAUSE_WORDS, firstAwaited, taskCause } from '../../../shared/model/tasks/task-cause.ts';
 import { isServing, isUp } from '../../../shared/model/tasks/task-condition.ts';
 import { millisOf } from '../../../shared/model/time.ts';
 import type { Node, Task } from '../../../shared/wire/gen/objects.ts';
@@ -22,6 +23,10 @@ type Unready = {
 };
 
 const slotOf = ({ serviceId, slot }: Task): string => `${serviceId}.${slot}`;
+
+/** One start timeout is long enough to wait. */
+const attemptsFor = ({ status }: Task): number =>
+  status.message.includes(CAUSE_WORDS.startTimeout) ? 1 : FAILURES_MAX;
 
 /** @param tasks of the old task's slot */
 function unreadyAfter(
@@ -69,6 +74,7 @@ export class Replacements {
   #failing: readonly Task[] = [];
   /** By task, when it was first seen serving. */
   readonly #servingSinceMs = new Map<string, number>();
+  readonly #noted = new Set<string>();
   #unready: readonly Unready[] = [];
   #sinceMs: number | undefined;
   #startingAtMs: number | undefined;
@@ -111,7 +117,7 @@ export class Replacements {
       this.#messages.getOrInsert(id, new Set()).add(status.message);
     return failing.filter(
       (task) =>
-        (this.#seen.get(slotOf(task))?.size ?? 0) > 1 + FAILURES_MAX ||
+        (this.#seen.get(slotOf(task))?.size ?? 0) > 1 + attemptsFor(task) ||
         (this.#messages.get(task.id)?.size ?? 0) >= FAILURES_MAX,
     );
   }
@@ -127,6 +133,18 @@ export class Replacements {
     this.#replicas = this.#replicas.filter(
       (old) => !staying.some((task) => slotOf(task) === slotOf(old) && task.nodeId === old.nodeId),
     );
+  }
+
+  /** A line for each service whose replacement answers with a 5xx status, once. */
+  newWaits(tasks: readonly Task[]): string {
+    let text = '';
+    for (const { serviceId, serviceAnnotations, desiredState, status } of tasks) {
+      const waits = desiredState === TaskState.RUNNING && status.err.endsWith(UNLIKE_OLD_TASK);
+      if (!waits || this.#noted.has(serviceId)) continue;
+      this.#noted.add(serviceId);
+      text += `The replacement of ${serviceAnnotations.name}: ${status.err}\n`;
+    }
+    return text;
   }
 
   /** One for each service with a replacement that is not ready. */

@@ -176,7 +176,7 @@ async function moveAndJudge(
   let isStuck = false;
   const store = async (): Promise<readonly Service[]> => {
     const moving = (await begin(cluster, evacuation)) ? evacuation.listed : [];
-    const end = await untilEmpty(cluster, watch, evacuation, moving);
+    const end = await untilEmpty(cluster, terminal, watch, evacuation, moving);
     failures.push(...end.failures);
     isStuck = end.isStuck;
     if (force) return [];
@@ -209,6 +209,7 @@ async function moveAndJudge(
 /** Returns an error for each volume and service that has stayed, and whether that ends the command. */
 async function untilEmpty(
   cluster: Cluster,
+  terminal: Terminal,
   watch: VolumeWatch,
   evacuation: Evacuation,
   moving: readonly NamedVolume[],
@@ -217,7 +218,9 @@ async function untilEmpty(
   const ids = moving.filter((volume) => isLeaving(volume, nodeId)).map(({ id }) => id);
   let isKept = false;
   const observe = async (): Promise<boolean> => {
-    const kept = replacements.kept(await tasksOf(cluster, replacements));
+    const tasks = await tasksOf(cluster, replacements);
+    terminal.err(replacements.newWaits(tasks));
+    const kept = replacements.kept(tasks);
     return (isKept ||= kept.length > 0);
   };
   const keptFailures = (): CommandError[] =>

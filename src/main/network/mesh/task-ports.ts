@@ -1,7 +1,7 @@
 /** Tells the leader what a task serves (SVC92, SVC93). */
 import { networkInterfaces } from 'node:os';
 import { reachablePorts, readListeners } from '../../../shared/host/listening.ts';
-import { replyingPorts } from '../../../shared/host/answers-requests.ts';
+import { isWorking, pageStatus, replyingPorts } from '../../../shared/host/answers-requests.ts';
 import { contains, parseAddress } from '../../../shared/model/addresses.ts';
 import { hostAddresses } from '../../../shared/model/networks/host-networks.ts';
 import { SUCCESSION_PORTS_MAX } from '../../../shared/model/services/succession.ts';
@@ -21,7 +21,7 @@ function isOnOwnNetwork(host: string): boolean {
 
 export const taskPortsService = (probe: Pick<PortProbe, 'ownNetworkOf'>): Implementation =>
   implement('TaskPorts', {
-    InspectPorts: async ({ taskId, sendsRequests, onlyPorts, host }) => {
+    InspectPorts: async ({ taskId, sendsRequests, onlyPorts, host, pages }) => {
       const network = await probe.ownNetworkOf(taskId);
       if (network === undefined) return InspectPortsResponse.create();
       const ports = reachablePorts((await readListeners(network.namespace)).found ?? []);
@@ -31,7 +31,9 @@ export const taskPortsService = (probe: Pick<PortProbe, 'ownNetworkOf'>): Implem
         return InspectPortsResponse.create({ ports });
       const named = ports.filter((port) => onlyPorts.includes(port));
       const httpPorts = await replyingPorts(network.host, named.length > 0 ? named : ports, host);
-      return InspectPortsResponse.create({ ports, httpPorts });
+      const statuses = await Promise.all(pages.map((page) => pageStatus(network.host, page)));
+      const workingPorts = pages.flatMap(({ port }, at) => (isWorking(statuses[at]) ? port : []));
+      return InspectPortsResponse.create({ ports, httpPorts, workingPorts });
     },
   });
 

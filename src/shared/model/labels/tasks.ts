@@ -13,7 +13,8 @@ export const TASKS = {
     meaning: 'Any one port will do',
   }),
   successionRequired: label('com.skein.succession.required', ['task', 'container'], {
-    meaning: 'It fails without those ports',
+    meaning:
+      'It fails without those ports. In a move, it lists the routed ports that must answer without a 5xx status',
   }),
   successionTrial: label('com.skein.succession.trial', ['task', 'container'], {
     meaning:

@@ -5,6 +5,7 @@ const PORTS_LABEL = LABELS.successionPorts.key;
 /** Lists the ports that must reply. Version 0.4 stored `true` for a server. */
 const HTTP_LABEL = LABELS.successionHttp.key;
 const ANYWHERE_LABEL = LABELS.successionAnywhere.key;
+/** Holds `true`, or a move's `workingPorts`. Version 0.8 does not read the value. */
 const REQUIRED_LABEL = LABELS.successionRequired.key;
 
 /** Tasks of the previous version serve until this one is healthy. Its value is a `Trial`. */
@@ -33,6 +34,8 @@ export type Succession = {
   readonly isAnywhere: boolean;
   /** The task fails at its start timeout, as in an update. Otherwise it then counts as running. */
   readonly isRequired: boolean;
+  /** In a move, the routed ports that must answer without a 5xx status. `successionOf` omits them, so that no update inherits them. */
+  readonly workingPorts?: readonly number[];
 };
 
 export const successionLabels = ({
@@ -40,12 +43,21 @@ export const successionLabels = ({
   httpPorts,
   isAnywhere,
   isRequired,
+  workingPorts = [],
 }: Succession): Record<string, string> => ({
   [PORTS_LABEL]: ports.join(','),
   ...(httpPorts.length > 0 && { [HTTP_LABEL]: httpPorts.join(',') }),
   ...(isAnywhere && { [ANYWHERE_LABEL]: 'true' }),
-  ...(isRequired && { [REQUIRED_LABEL]: 'true' }),
+  ...(isRequired && { [REQUIRED_LABEL]: workingPorts.join(',') || 'true' }),
 });
+
+/** Ends the error of a moved task that answers with a 5xx status. Waiting commands print such an error. */
+export const UNLIKE_OLD_TASK = 'unlike the task that it replaces';
+
+export function workingPortsOf(labels: Readonly<Record<string, string>>): number[] {
+  const value = labels[REQUIRED_LABEL] ?? 'true';
+  return value === 'true' ? [] : value.split(',').map(Number);
+}
 
 export function successionOf(task: {
   label(key: string): string | undefined;

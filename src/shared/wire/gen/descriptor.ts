@@ -3692,18 +3692,26 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['public_key', 'publicKey', 2, 'string', 'optional'],
     ['unresponsive', 'unresponsive', 3, 'bool', 'optional'],
   ],
+  'skein.v1.PageRequest': [
+    ['port', 'port', 1, 'uint32', 'optional'],
+    ['host', 'host', 2, 'string', 'optional'],
+    ['path', 'path', 3, 'string', 'optional'],
+    ['scheme', 'scheme', 4, 'string', 'optional'],
+  ],
   'skein.v1.InspectPortsRequest': [
     ['task_id', 'taskId', 1, 'string', 'optional'],
     ['tries_http', 'triesHttp', 2, 'bool', 'optional'],
     ['sends_requests', 'sendsRequests', 3, 'bool', 'optional'],
     ['only_ports', 'onlyPorts', 4, 'uint32', 'repeated'],
     ['host', 'host', 5, 'string', 'optional'],
+    ['pages', 'pages', 6, 'skein.v1.PageRequest', 'repeated'],
   ],
   'skein.v1.InspectPortsResponse': [
     ['ports', 'ports', 1, 'uint32', 'repeated'],
     ['is_http_server', 'isHttpServer', 2, 'bool', 'optional'],
     ['is_in_use', 'isInUse', 3, 'bool', 'optional'],
     ['http_ports', 'httpPorts', 4, 'uint32', 'repeated'],
+    ['working_ports', 'workingPorts', 5, 'uint32', 'repeated'],
   ],
   'skein.v1.PushedTables': [
     ['routes', 'routes', 1, 'bytes', 'optional'],

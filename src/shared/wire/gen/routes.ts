@@ -3851,15 +3851,87 @@ export const WireGuardPeer: Codec<WireGuardPeer> = {
   },
 };
 
+export type PageRequest = {
+  readonly port: number;
+  readonly host: string;
+  readonly path: string;
+  readonly scheme: string;
+};
+
+const KNOWN_PageRequest: ReadonlySet<number> = new Set([1, 2, 3, 4]);
+export const PageRequest: Codec<PageRequest> = {
+  name: 'skein.v1.PageRequest',
+  create(init: Init<PageRequest> = {}): PageRequest {
+    return {
+      port: init.port ?? 0,
+      host: init.host ?? '',
+      path: init.path ?? '',
+      scheme: init.scheme ?? '',
+    };
+  },
+  encode: (message) => encodeWith(PageRequest.write, message),
+  decode: (bytes) => decodeWith('skein.v1.PageRequest', PageRequest.read, bytes),
+  write(w: Writer, m: PageRequest): void {
+    if (m.scheme !== '') {
+      w.string(m.scheme);
+      w.varint(34);
+    }
+    if (m.path !== '') {
+      w.string(m.path);
+      w.varint(26);
+    }
+    if (m.host !== '') {
+      w.string(m.host);
+      w.varint(18);
+    }
+    if (m.port !== 0) {
+      w.varint(m.port);
+      w.varint(8);
+    }
+  },
+  read(r: Reader, end: number): PageRequest {
+    let _port: number = 0;
+    let _host: string = '';
+    let _path: string = '';
+    let _scheme: string = '';
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 8:
+          _port = r.uint32();
+          break;
+        case 18:
+          _host = r.string();
+          break;
+        case 26:
+          _path = r.string();
+          break;
+        case 34:
+          _scheme = r.string();
+          break;
+        default:
+          r.skip(tag, KNOWN_PageRequest);
+      }
+    }
+    return {
+      port: _port,
+      host: _host,
+      path: _path,
+      scheme: _scheme,
+    };
+  },
+};
+
 export type InspectPortsRequest = {
   readonly taskId: string;
   readonly triesHttp: boolean;
   readonly sendsRequests: boolean;
   readonly onlyPorts: readonly number[];
   readonly host: string;
+  readonly pages: readonly PageRequest[];
 };
 
-const KNOWN_InspectPortsRequest: ReadonlySet<number> = new Set([1, 2, 3, 4, 5]);
+const KNOWN_InspectPortsRequest: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6]);
 export const InspectPortsRequest: Codec<InspectPortsRequest> = {
   name: 'skein.v1.InspectPortsRequest',
   create(init: Init<InspectPortsRequest> = {}): InspectPortsRequest {
@@ -3869,11 +3941,19 @@ export const InspectPortsRequest: Codec<InspectPortsRequest> = {
       sendsRequests: init.sendsRequests ?? false,
       onlyPorts: [...(init.onlyPorts ?? [])],
       host: init.host ?? '',
+      pages: (init.pages ?? []).map((v) => PageRequest.create(v)),
     };
   },
   encode: (message) => encodeWith(InspectPortsRequest.write, message),
   decode: (bytes) => decodeWith('skein.v1.InspectPortsRequest', InspectPortsRequest.read, bytes),
   write(w: Writer, m: InspectPortsRequest): void {
+    let mark = 0;
+    for (let i = m.pages.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      PageRequest.write(w, m.pages[i]!);
+      w.close(mark);
+      w.varint(50);
+    }
     if (m.host !== '') {
       w.string(m.host);
       w.varint(42);
@@ -3902,6 +3982,7 @@ export const InspectPortsRequest: Codec<InspectPortsRequest> = {
     let _sendsRequests: boolean = false;
     const _onlyPorts: number[] = [];
     let _host: string = '';
+    const _pages: PageRequest[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -3925,6 +4006,10 @@ export const InspectPortsRequest: Codec<InspectPortsRequest> = {
         case 42:
           _host = r.string();
           break;
+        case 50:
+          _pages.push(PageRequest.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
         default:
           r.skip(tag, KNOWN_InspectPortsRequest);
       }
@@ -3935,6 +4020,7 @@ export const InspectPortsRequest: Codec<InspectPortsRequest> = {
       sendsRequests: _sendsRequests,
       onlyPorts: _onlyPorts,
       host: _host,
+      pages: _pages,
     };
   },
 };
@@ -3944,9 +4030,10 @@ export type InspectPortsResponse = {
   readonly isHttpServer: boolean;
   readonly isInUse: boolean;
   readonly httpPorts: readonly number[];
+  readonly workingPorts: readonly number[];
 };
 
-const KNOWN_InspectPortsResponse: ReadonlySet<number> = new Set([1, 2, 3, 4]);
+const KNOWN_InspectPortsResponse: ReadonlySet<number> = new Set([1, 2, 3, 4, 5]);
 export const InspectPortsResponse: Codec<InspectPortsResponse> = {
   name: 'skein.v1.InspectPortsResponse',
   create(init: Init<InspectPortsResponse> = {}): InspectPortsResponse {
@@ -3955,11 +4042,16 @@ export const InspectPortsResponse: Codec<InspectPortsResponse> = {
       isHttpServer: init.isHttpServer ?? false,
       isInUse: init.isInUse ?? false,
       httpPorts: [...(init.httpPorts ?? [])],
+      workingPorts: [...(init.workingPorts ?? [])],
     };
   },
   encode: (message) => encodeWith(InspectPortsResponse.write, message),
   decode: (bytes) => decodeWith('skein.v1.InspectPortsResponse', InspectPortsResponse.read, bytes),
   write(w: Writer, m: InspectPortsResponse): void {
+    for (let i = m.workingPorts.length - 1; i >= 0; i -= 1) {
+      w.varint(m.workingPorts[i]!);
+      w.varint(40);
+    }
     for (let i = m.httpPorts.length - 1; i >= 0; i -= 1) {
       w.varint(m.httpPorts[i]!);
       w.varint(32);
@@ -3983,6 +4075,7 @@ export const InspectPortsResponse: Codec<InspectPortsResponse> = {
     let _isHttpServer: boolean = false;
     let _isInUse: boolean = false;
     const _httpPorts: number[] = [];
+    const _workingPorts: number[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -4008,6 +4101,14 @@ export const InspectPortsResponse: Codec<InspectPortsResponse> = {
           while (r.position < inner) _httpPorts.push(r.uint32());
           r.leave(inner);
           break;
+        case 40:
+          _workingPorts.push(r.uint32());
+          break;
+        case 42:
+          inner = r.nested(end);
+          while (r.position < inner) _workingPorts.push(r.uint32());
+          r.leave(inner);
+          break;
         default:
           r.skip(tag, KNOWN_InspectPortsResponse);
       }
@@ -4017,6 +4118,7 @@ export const InspectPortsResponse: Codec<InspectPortsResponse> = {
       isHttpServer: _isHttpServer,
       isInUse: _isInUse,
       httpPorts: _httpPorts,
+      workingPorts: _workingPorts,
     };
   },
 };

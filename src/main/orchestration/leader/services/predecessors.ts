@@ -1,10 +1,13 @@
 /**
- * Asks nodes which ports the old tasks (*predecessors*) of an update or drain serve. From those it
+ * Asks nodes which ports the old tasks (*predecessors*) of an update or move serve. From those it
  * derives the ports that each replacement must serve before it counts as running (SVC92).
+ *
+ * A move keeps the spec, so a route that the old task answers without a 5xx status must work on the
+ * new task too (SVC151). An update may change what a route answers, and does not ask.
  */
 import { whyOf } from '../../../../shared/kit/why.ts';
 import { hasComposeDefaults } from '../../../../shared/model/compose-defaults.ts';
-import { probeHostOf, startTimeoutMsOf } from '../../../../shared/model/readiness.ts';
+import { pagesOf, probeHostOf, startTimeoutMsOf } from '../../../../shared/model/readiness.ts';
 import { isDatabase } from '../../../../shared/model/services/databases.ts';
 import { declaredTcpPorts } from '../../../../shared/model/services/declared-ports.ts';
 import { type Succession, successionOf } from '../../../../shared/model/services/succession.ts';
@@ -107,6 +110,8 @@ export class Predecessors {
   readonly #answers = new WeakMap<Record, Answers>();
   /** The state of each drain, keyed by the node's spec object, which is new for each drain. */
   readonly #drains = new WeakMap<Node['spec'], Drain>();
+  /** The answers for a service's rebalances, by the ID of the new task. */
+  readonly #rebalances = new WeakMap<Service, Map<string, Answers>>();
 
   constructor(leading: Leading, inspect: InspectPorts | undefined, knownPorts: PortsOf) {
     this.#leading = leading;
@@ -147,14 +152,33 @@ export class Predecessors {
     if (!isObserved(service) || !startsFirst) return { startsFirst };
     const nowMs = this.#leading.env.nowMs();
     const { answers, sinceMs } = this.#drainOf(node);
-    if (!answers.has(row.id)) {
-      const question = this.#leading.store.head((view) => questionAbout(view, row, service));
-      const call = this.#inspect?.(node.id, question);
-      if (call !== undefined) void this.#receive(answers, row, call);
-    }
-    const answer = answers.get(row.id);
+    const answer = this.#askForMove(answers, service, row);
     if (answer === undefined) return nowMs < sinceMs + ANSWER_MS ? undefined : { startsFirst };
     return { startsFirst, succession: successionAfter(answer, service.spec, declarationsOf(row)) };
+  }
+
+  /** Like `orderOf`, for a rebalance. Only a route that works on the old task requires anything. */
+  rebalanceOrderOf(service: Service, old: TaskRow, next: TaskRow): Order | undefined {
+    const plain = { startsFirst: true };
+    if (!isObserved(service) || pagesOf(service.spec.annotations.labels).length === 0) return plain;
+    const answers = this.#rebalances
+      .getOrInsertComputed(service, () => new Map())
+      .getOrInsertComputed(next.id, () => new Map());
+    const answer = this.#askForMove(answers, service, old);
+    if (answer === undefined) return answers.has(old.id) ? undefined : plain;
+    const succession = successionAfter(answer, service.spec, declarationsOf(old));
+    return succession?.workingPorts === undefined ? plain : { ...plain, succession };
+  }
+
+  /** Asks the task's node once it is connected, and returns the answer if that has arrived. */
+  #askForMove(answers: Answers, service: Service, row: TaskRow): Served | undefined {
+    if (!answers.has(row.id)) {
+      const question = this.#leading.store.head((view) => questionAbout(view, row, service));
+      const pages = pagesOf(service.spec.annotations.labels);
+      const call = this.#inspect?.(row.nodeId, { ...question, pages });
+      if (call !== undefined) void this.#receive(answers, row, call);
+    }
+    return answers.get(row.id);
   }
 
   /**

@@ -20,10 +20,12 @@ type Case = Partial<Succession> & {
   /** Undefined if the sockets cannot be read. A number is a port on all addresses. */
   readonly listens: (second: number) => readonly (number | Listener)[] | undefined;
   readonly replies?: (second: number) => readonly number[];
+  readonly status?: (second: number) => number;
   readonly labels?: Record<string, string>;
   readonly taskLabels?: Record<string, string>;
   readonly reachesContainers?: boolean;
   readonly networkMode?: string;
+  readonly mappedPort?: number;
 };
 
 function open(each: Case) {
@@ -40,6 +42,7 @@ function open(each: Case) {
       each
         .listens(clock.second)
         ?.map((port) => (typeof port === 'number' ? { host: '0.0.0.0', port } : port)),
+    pageStatus: async () => each.status?.(clock.second),
     replyingPorts: async (_, ports) =>
       ports.filter((port) => each.replies?.(clock.second).includes(port)),
   });
@@ -49,11 +52,15 @@ function open(each: Case) {
 /** Polls every 100 simulated seconds. Returns when the task is ready or why it has failed, and its statuses. */
 async function run(each: Case): Promise<{ end: number | string; statuses: string[] }> {
   const { clock, readiness } = open(each);
-  // Only a routed port gets a real connection.
-  const IPAddress = ROUTE_LABEL in (each.labels ?? {}) ? '127.0.0.1' : '192.0.2.2';
+  // Only a routed port gets a real connection, which a mapping keeps on loopback.
+  const isDirect = ROUTE_LABEL in (each.labels ?? {}) && each.mappedPort === undefined;
+  const IPAddress = isDirect ? '127.0.0.1' : '192.0.2.2';
+  const Ports = each.mappedPort && {
+    '80/tcp': [{ HostIp: '127.0.0.1', HostPort: `${each.mappedPort}` }],
+  };
   const network = {
     HostConfig: { NetworkMode: each.networkMode },
-    NetworkSettings: { Networks: { n: { IPAddress } } },
+    NetworkSettings: { Networks: { n: { IPAddress } }, Ports },
   };
   // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- the other fields are not read
   const found = { Id: 'c1', State: { Pid: 7 }, ...network } as unknown as Inspected;
@@ -165,4 +172,24 @@ test('[DOC96] removing a port from "expose" replaces a task that waits, and addi
   const exposing = { ...COMPOSE, [EXPOSED_LABEL]: '80' };
   assert.ok(isWaitOutdated(exposing, COMPOSE));
   assert.ok(!isWaitOutdated(COMPOSE, exposing));
+});
+
+test('[SVC151] a moved task waits while it answers with a 5xx status, if the old task did not', async () => {
+  await using server = createServer((socket) =>
+    socket.on('error', () => socket.destroy()).end('x'),
+  );
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const address = server.address();
+  assert.ok(typeof address === 'object' && address !== null);
+  const labels = { ...COMPOSE, [ROUTE_LABEL]: 'shop.test:80', [START_TIMEOUT_LABEL]: '200s' };
+  const routed = { labels, mappedPort: address.port, listens: () => [80], status: () => 500 };
+  const moved = { ...routed, workingPorts: [80] };
+  const [plain, warming, broken] = await Promise.all([
+    run(routed),
+    run({ ...moved, status: (at) => (at < 200 ? 503 : 404) }),
+    run(moved),
+  ]);
+  assert.deepEqual([plain.end, warming.end], [0, 200]);
+  assert.match(broken.statuses.join(), /^waiting for port 80 .* it answers 500, unlike the task/);
+  assert.match(String(broken.end), /^start timeout: port 80 still answers 500 after 3m/);
 });

@@ -1,15 +1,25 @@
 /** Keeps a task starting until its routed ports accept connections (DOC95), and it listens and replies like its predecessor (DOC96). */
 import { connect } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { replyingPorts } from '../../../../shared/host/answers-requests.ts';
+import { isWorking, pageStatus, replyingPorts } from '../../../../shared/host/answers-requests.ts';
 import { containerAddress } from '../../../../shared/host/docker/reach.ts';
 import { type Listener, listenersOf, reachablePorts } from '../../../../shared/host/listening.ts';
 import { FatalError, TemporaryError } from '../../../../shared/host/tasks/errors.ts';
 import { type Target, targetsOf } from '../../../../shared/lanes/edge.ts';
 import { hasComposeDefaults } from '../../../../shared/model/compose-defaults.ts';
 import { isLoopback } from '../../../../shared/model/nodes/engines.ts';
-import { awaitedPorts, probeHostOf, startTimeoutMsOf } from '../../../../shared/model/readiness.ts';
-import { type Succession, successionOf } from '../../../../shared/model/services/succession.ts';
+import {
+  awaitedPorts,
+  pagesOf,
+  probeHostOf,
+  startTimeoutMsOf,
+} from '../../../../shared/model/readiness.ts';
+import {
+  type Succession,
+  successionOf,
+  UNLIKE_OLD_TASK,
+  workingPortsOf,
+} from '../../../../shared/model/services/succession.ts';
 import { CAUSE_WORDS } from '../../../../shared/model/tasks/task-cause.ts';
 import { durationOf, durationText } from '../../../../shared/model/time.ts';
 import type { Task } from '../../../../shared/wire/gen/objects.ts';
@@ -17,6 +27,8 @@ import type { Inspected } from './named-container.ts';
 import type { RunClock } from './run-clock.ts';
 
 const POLL_MS = 100;
+/** Each failed request may be an entry in the application's error reports. */
+const ERROR_POLL_MS = 1000;
 const CONNECT_MS = 1000;
 /** A task that starts within this time never shows that it waits. Afterwards, its status changes at most this often. */
 const REPORT_MS = 3000;
@@ -29,6 +41,8 @@ const NO_WAIT = 'set "x-skein: { start_timeout: 0s }"';
 type Obstacle = {
   readonly port: number;
   readonly kind: 'route' | 'listener' | 'reply';
+  /** The 5xx status of a reply that does not count. */
+  readonly status?: number | undefined;
 };
 
 export type ReadinessOptions = {
@@ -37,6 +51,7 @@ export type ReadinessOptions = {
   readonly reachesContainers: () => Promise<boolean>;
   readonly listenersOf?: typeof listenersOf;
   readonly replyingPorts?: typeof replyingPorts;
+  readonly pageStatus?: typeof pageStatus;
 };
 
 const accepts = ({ host, port }: Target, isMapped: boolean): Promise<boolean> =>
@@ -77,7 +92,7 @@ export class Readiness {
   /** The start timeout begins now. */
   constructor(task: Task, options: ReadinessOptions) {
     this.#task = task;
-    this.#options = { listenersOf, replyingPorts, ...options };
+    this.#options = { listenersOf, replyingPorts, pageStatus, ...options };
     this.#timeoutMs = startTimeoutMsOf(task.serviceAnnotations.labels);
     const label = (key: string) => task.annotations.labels[key];
     this.#succession = this.#timeoutMs === 0 ? undefined : successionOf({ label });
@@ -111,7 +126,7 @@ export class Readiness {
       const text = `${CAUSE_WORDS.port}${obstacle.port} to ${awaited}${await this.#detail(obstacle, found)}`;
       if (text !== this.#reported) throw new TemporaryError((this.#reported = text));
     }
-    await sleep(POLL_MS);
+    await sleep(obstacle.status === undefined ? POLL_MS : ERROR_POLL_MS);
     return false;
   }
 
@@ -136,15 +151,26 @@ export class Readiness {
     const closed = ports.find((port) => !open.includes(port));
     if (closed !== undefined && (!isAnywhere || open.length === 0))
       return { port: closed, kind: 'listener' };
-    if (httpPorts.length === 0) return undefined;
+    const workingPorts = workingPortsOf(this.#task.annotations.labels);
+    if (httpPorts.length + workingPorts.length === 0) return undefined;
     this.#reachesContainers ??= await this.#options.reachesContainers();
     if (!this.#reachesContainers) return undefined;
     // Some servers listen before they load the application.
     const site = probeHostOf(this.#task.serviceAnnotations.labels);
     const replying = await this.#options.replyingPorts(host, isAnywhere ? open : httpPorts, site);
     const silent = httpPorts.find((port) => !replying.includes(port));
-    if (silent === undefined || (isAnywhere && replying.length > 0)) return undefined;
+    if (silent === undefined || (isAnywhere && replying.length > 0))
+      return this.#failingPage(host, workingPorts);
     return { port: silent, kind: open.includes(silent) ? 'reply' : 'listener' };
+  }
+
+  async #failingPage(host: string, ports: readonly number[]): Promise<Obstacle | undefined> {
+    for (const page of pagesOf(this.#task.serviceAnnotations.labels)) {
+      if (!ports.includes(page.port)) continue;
+      const status = await this.#options.pageStatus(host, page);
+      if (!isWorking(status)) return { port: page.port, kind: 'reply', status };
+    }
+    return undefined;
   }
 
   /** @param assumed the result on a node that cannot read the sockets of containers */
@@ -158,14 +184,18 @@ export class Readiness {
   }
 
   async #detail(obstacle: Obstacle, { Id, State, HostConfig }: Inspected): Promise<string> {
+    if (obstacle.status !== undefined)
+      return ` without an error; it answers ${obstacle.status}, ${UNLIKE_OLD_TASK}`;
     if (obstacle.kind === 'reply' || HostConfig.NetworkMode === 'host') return '';
     const listeners = await this.#options.listenersOf(Id, State.Pid);
     return listeners === undefined ? '' : listenersText(obstacle, listeners);
   }
 
-  #failure({ port, kind }: Obstacle, detail: string): string {
+  #failure({ port, kind, status }: Obstacle, detail: string): string {
     const failed = kind === 'reply' ? 'replied to no HTTP request' : 'accepted no connection';
     const limit = `${durationText(durationOf(this.#timeoutMs))} (x-skein.start_timeout)`;
+    if (status !== undefined)
+      return `${CAUSE_WORDS.startTimeout}port ${port} still answers ${status} after ${limit}, ${UNLIKE_OLD_TASK}`;
     const text = `${CAUSE_WORDS.startTimeout}port ${port} ${failed} within ${limit}${detail}`;
     if (kind === 'route') return text;
     const fix = this.#succession?.isAnywhere

@@ -12,7 +12,8 @@ import type { ServiceSpec } from '../../../../../shared/wire/gen/specs.ts';
 import { PortConfigProtocol } from '../../../../../shared/wire/gen/types.ts';
 
 export type Declaring = Parameters<typeof declaredTcpPorts>[0];
-export type Served = Pick<InspectPortsResponse, 'ports' | 'httpPorts'>;
+export type Served = Pick<InspectPortsResponse, 'ports' | 'httpPorts'> &
+  Pick<Succession, 'workingPorts'>;
 
 const fixedTcpPorts = ({ endpoint }: Declaring) =>
   (endpoint?.ports ?? []).filter(
@@ -54,7 +55,11 @@ export function successionAfter(
   const ports = all.slice(0, SUCCESSION_PORTS_MAX);
   const replying = isAnywhere ? served.httpPorts : replacing(served.httpPorts);
   const httpPorts = ports.filter((port) => replying.includes(port));
-  return ports.length === 0 ? undefined : { ports, httpPorts, isAnywhere, isRequired: true };
+  const { workingPorts = [] } = served;
+  const ofMove = workingPorts.length > 0 && { workingPorts };
+  return ports.length === 0
+    ? undefined
+    : { ports, httpPorts, isAnywhere, isRequired: true, ...ofMove };
 }
 
 /**
