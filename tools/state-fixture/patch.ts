@@ -1,4 +1,4 @@
-/** What the cluster stores while `cluster patch` works on a server. */
+/** What the cluster stores while it moves work off a server, as for `cluster patch`. */
 import { join } from 'node:path';
 import { connect } from '../../src/main/api.ts';
 import { findNode } from '../../src/shared/client/lookup.ts';
@@ -25,4 +25,19 @@ export async function addKeptAddress(a: StoredHost): Promise<void> {
     `skein node update --label-rm addressed --label-rm ${LABELS.patching.key} --availability active b`,
   );
   await expectStored(a, 'a kept address');
+}
+
+/** A volume that the leader has moved to `b` and back, because its task exits there. */
+export async function addUnfitNode(a: StoredHost): Promise<void> {
+  await a.sh(`
+    skein node update --label-add picky=yes a
+    skein service create -q --name picky --resolve-image never --stop-grace-period 1s --restart-delay 1s \\
+      --constraint node.labels.picky==yes --env 'NODE={{.Node.Hostname}}' --mount type=volume,src=picky,dst=/data \\
+      busybox sh -c 'touch /data/row; test $NODE = a && exec sleep 9999'
+    skein node update --label-add picky=yes b
+    skein node update --label-rm picky a`);
+  await expectStored(a, 'a node on which a moved task could not start');
+  await a.sh(`
+    skein service rm --yes picky
+    skein node update --label-rm picky b`);
 }
