@@ -172,6 +172,7 @@ const EXPECTED = {
   "a predecessor's ports": taskLabel('succession.ports'),
   'a port that must reply': taskLabel('succession.http', '80'),
   'a choice of ports': taskLabel('succession.anywhere'),
+  'a port whose route must work': taskLabel('succession.required', '80'),
   'a required port': taskLabel('succession.required'),
   'a retired service': (stored) => openChecks(stored).some(({ retired }) => retired.length > 0),
   'a failing service': (stored) => openChecks(stored).some(({ failing }) => failing.length > 0),

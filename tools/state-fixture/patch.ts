@@ -41,3 +41,15 @@ export async function addUnfitNode(a: StoredHost): Promise<void> {
     skein service rm --yes picky
     skein node update --label-rm picky b`);
 }
+
+/** A task that a drain has started, and whose route had to work first. */
+export async function addMovedRoute(a: StoredHost): Promise<void> {
+  const web = `{ image: busybox, command: [httpd, -f], stop_grace_period: 1s, x-skein: { routes: ["shifted.localhost:80,tls=off"] } }`;
+  await a.sh(`
+    skein node update --availability pause a
+    echo 'services: { web: ${web} }' | skein stack deploy --resolve-image never -c - shifted
+    skein node update --availability active a
+    skein node drain b
+    skein node update --availability active b`);
+  await expectStored(a, 'a port whose route must work');
+}
