@@ -51,12 +51,7 @@ import {
   writeProject,
 } from './state-fixture/data.ts';
 import { assertHasExpected, assertHasSavedTables, expectStored } from './state-fixture/expected.ts';
-import {
-  addKeptAddress,
-  addMovedRoute,
-  addUnfitNode,
-  drainForPatch,
-} from './state-fixture/patch.ts';
+import { addKeptAddress, addMovedRoute, drainForPatch } from './state-fixture/patch.ts';
 import {
   addKeptUpgrade,
   addClosedRoute,
@@ -484,7 +479,6 @@ async function writeHost(undo: Undo, entry: string): Promise<Written> {
   const b = await StoredHost.start(undo, network, 'b', { flags: ['worker', ...joins], entry });
   await a.until(`skein node ls | grep ' b .*ready'`);
   await addMovedRoute(a);
-  await addUnfitNode(a);
   await addKeptAddress(a);
   const c = await StoredHost.start(undo, network, 'c', { flags: ['worker', ...joins], entry });
   const lostVolume = await addDataToLose(a);

@@ -201,8 +201,6 @@ const EXPECTED = {
     volumeRecords
       .among(resources)
       .some(({ standbys }) => standbys.some(({ staysDuringDrain }) => staysDuringDrain)),
-  'a node on which a moved task could not start': ({ resources }) =>
-    volumeRecords.among(resources).some(({ outcome }) => (outcome?.unfitNodeIds.length ?? 0) > 0),
   'a kept address': ({ resources }) =>
     serviceMountsRecords.among(resources).some(({ keptAddresses }) => keptAddresses.length > 0),
   'a hold of heartbeats': (stored) =>

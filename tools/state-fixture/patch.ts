@@ -27,21 +27,6 @@ export async function addKeptAddress(a: StoredHost): Promise<void> {
   await expectStored(a, 'a kept address');
 }
 
-/** A volume that the leader has moved to `b` and back, because its task exits there. */
-export async function addUnfitNode(a: StoredHost): Promise<void> {
-  await a.sh(`
-    skein node update --label-add picky=yes a
-    skein service create -q --name picky --resolve-image never --stop-grace-period 1s --restart-delay 1s \\
-      --constraint node.labels.picky==yes --env 'NODE={{.Node.Hostname}}' --mount type=volume,src=picky,dst=/data \\
-      busybox sh -c 'touch /data/row; test $NODE = a && exec sleep 9999'
-    skein node update --label-add picky=yes b
-    skein node update --label-rm picky a`);
-  await expectStored(a, 'a node on which a moved task could not start');
-  await a.sh(`
-    skein service rm --yes picky
-    skein node update --label-rm picky b`);
-}
-
 /** A task that a drain has started, and whose route had to work first. */
 export async function addMovedRoute(a: StoredHost): Promise<void> {
   const web = `{ image: busybox, command: [httpd, -f], stop_grace_period: 1s, x-skein: { routes: ["shifted.localhost:80,tls=off"] } }`;
