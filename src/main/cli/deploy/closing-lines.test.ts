@@ -46,6 +46,10 @@ const UNDONE = { own: { undone: true }, good: { current: true } };
 const LIVE = { own: { current: true }, wayOut: { number: 1 } };
 
 const nextWith = (way: Partial<WayOut>) => linesOf({ ...LIVE, wayOut: { number: 1, ...way } })[2];
+const afterJob = (ready: number) =>
+  linesOf({ services: [{ ...service('web', ready), isJob: true }] })[2];
+const afterRollback = (earlier: boolean) =>
+  linesOf({ ...LIVE, own: { current: true, restores: 1, answered: [{ earlier }] } })[2];
 
 describe('[RLS180] the closing lines of a failed deploy', () => {
   test('say that a release was undone, which release is live again, and what to fix', () => {
@@ -103,17 +107,13 @@ describe('[RLS180] the closing lines of a failed deploy', () => {
   });
 
   test('ask to wait for a migration that still runs', () => {
-    const next = (ready: number) =>
-      linesOf({ services: [{ ...service('web', ready), isJob: true }] })[2];
-    assert.match(String(next(1)), /^Next: let web finish, .*: skein logs --follow web$/);
-    assert.match(String(next(0)), /^Next: fix web/);
+    assert.match(String(afterJob(1)), /^Next: let web finish, .*: skein logs --follow web$/);
+    assert.match(String(afterJob(0)), /^Next: fix web/);
   });
 
   test('advise no return from a rollback to a release that was failing too', () => {
-    const next = (earlier: boolean) =>
-      linesOf({ ...LIVE, own: { current: true, restores: 1, answered: [{ earlier }] } })[2];
-    assert.match(String(next(true)), /^Next: fix web/);
-    assert.match(String(next(false)), /^Next: go back/);
+    assert.match(String(afterRollback(true)), /^Next: fix web/);
+    assert.match(String(afterRollback(false)), /^Next: go back/);
   });
 
   test('a rollback comes first only if it would be accepted without a question', () => {

@@ -176,7 +176,7 @@ async function moveAndJudge(
   let isStuck = false;
   const store = async (): Promise<readonly Service[]> => {
     const moving = (await begin(cluster, evacuation)) ? evacuation.listed : [];
-    const end = await untilEmpty(cluster, terminal, watch, evacuation, moving);
+    const end = await untilEmpty(cluster, terminal, watch, { ...evacuation, moving });
     failures.push(...end.failures);
     isStuck = end.isStuck;
     if (force) return [];
@@ -211,8 +211,7 @@ async function untilEmpty(
   cluster: Cluster,
   terminal: Terminal,
   watch: VolumeWatch,
-  evacuation: Evacuation,
-  moving: readonly NamedVolume[],
+  { moving, ...evacuation }: Evacuation & { readonly moving: readonly NamedVolume[] },
 ): Promise<{ readonly failures: readonly CommandError[]; readonly isStuck: boolean }> {
   const { nodeId, name, yes, force, outages, isOrdinary, replacements } = evacuation;
   const ids = moving.filter((volume) => isLeaving(volume, nodeId)).map(({ id }) => id);
