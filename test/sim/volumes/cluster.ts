@@ -158,7 +158,8 @@ export class VolumeCluster {
   }
 
   async setNode(nodeId: string, change: Partial<NodeSpec>): Promise<void> {
-    const node = this.stage.store.view((view) => view.nodes.get(nodeId));
+    // The leader may have a write of this node under way.
+    const node = this.stage.store.head((view) => view.nodes.get(nodeId));
     assert(node !== undefined);
     const request = { nodeId, nodeVersion: node.meta.version, spec: { ...node.spec, ...change } };
     this.world.note(`update ${nodeId} ${JSON.stringify(change)}`);

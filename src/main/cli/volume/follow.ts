@@ -248,7 +248,7 @@ function lineOf(volume: NamedVolume): string {
   const { record, progress } = volume;
   const error = record?.outcome?.error ?? '';
   const waiting = record?.trial ? 'waiting for its tasks to start' : 'waiting for its turn';
-  const idle = error === '' ? waiting : `trying again, because ${error}`;
+  const idle = error === '' ? waiting : `its last attempt has failed: ${error}`;
   return escapeNewlines(
     `${volumeTitle(volume)}: ${record?.operation === undefined ? idle : operationText(record, progress)}`,
   );
