@@ -113,7 +113,7 @@ test('[HOST5] a group stays on its drained node until the other has all its imag
 });
 
 test('[SVC125] a drain names each service that it has found broken, and the way back for one that it has stopped', async () => {
-  using site = new Site(1, SHAPE);
+  using site = new Site(1, { ...SHAPE, order: 'stop-first' });
   const ordered = (order: string) => service({ deploy: { update_config: { order } } });
   await open(site, {
     app: {
