@@ -1,6 +1,7 @@
 /** What a user does to volumes in the random simulation. Each action tells the checks which data the user expects. */
 import type { Transaction } from '../../../src/main/cluster/store/transaction.ts';
 import {
+  beginDrain,
   beginMove,
   beginRestore,
   cancelOperation,
@@ -87,6 +88,11 @@ export class Operator {
   setCopies(name: string, count: number): Promise<void> {
     const settings = VolumeSettings.create({ copies: { count, every: durationOf(20_000) } });
     return this.#cluster.write((tx) => updatePolicy(tx, name, { settings }, this.#env.newId));
+  }
+
+  async leaveVolumes(nodeId: string): Promise<void> {
+    const request = { nodeId, leaveVolumes: true, keepAddresses: false };
+    await this.#cluster.write((tx) => beginDrain(tx, request, this.#env.newId));
   }
 
   failOver(name: string, nodeId: string): Promise<void> {

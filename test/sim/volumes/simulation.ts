@@ -1,5 +1,6 @@
 /** One random run of services with data: first with faults and every operation, then until all run on their data. */
 import assert from 'node:assert/strict';
+import { VolumeOperationCause } from '../../../src/shared/wire/gen/volume_records.ts';
 import { RpcError } from '../../../src/shared/rpc/errors.ts';
 import { StoreError } from '../../../src/main/cluster/store/transaction.ts';
 import { NodeSpecAvailability } from '../../../src/shared/wire/gen/specs.ts';
@@ -337,8 +338,20 @@ class Run {
         )
         .flatMap(({ running }) => running.map(({ task }) => task.id)),
     ];
-    for (let ms = 0; ms < STOPS_END_MS && unfinished().length > 0; ms += 10_000)
-      await world.pass(10_000);
+    const wait = async (): Promise<void> => {
+      for (let ms = 0; ms < STOPS_END_MS && unfinished().length > 0; ms += 10_000)
+        await world.pass(10_000);
+    };
+    await wait();
+    // A move that the leader has given up keeps its task until the operator consents, as "node drain --yes" does.
+    const records = this.#tracked.flatMap((name) => this.#cluster.records(name));
+    if (unfinished().length > 0 && records.every(({ operation }) => operation === undefined)) {
+      for (const { home, outcome } of records) {
+        if (outcome?.gaveUp !== true || outcome.cause !== VolumeOperationCause.DRAIN) continue;
+        await this.#operator.leaveVolumes(home?.nodeId ?? '');
+      }
+      await wait();
+    }
     assert.deepEqual(unfinished(), [], 'an operation or a drain does not end');
   }
 
