@@ -19,8 +19,14 @@ const OF_MANY = /^\/(?:home(?:\/[^/]+)?|media|mnt|opt|root|srv)$/;
 
 export const isOfHost = (path: string): boolean => OF_HOST.test(path) || OF_MANY.test(path);
 
+/** Log shippers and rotators share its subdirectories with the programs that write there. */
+const LOGS = '/var/log';
+
 const contains = (outer: string, inner: string): boolean =>
-  isWithin(inner, outer) && !OF_HOST.test(outer) && (inner === outer || !OF_MANY.test(outer));
+  isWithin(inner, outer) &&
+  !OF_HOST.test(outer) &&
+  !isWithin(outer, LOGS) &&
+  (inner === outer || !OF_MANY.test(outer));
 
 /** Whether the container belongs to the Compose project that has the name of the service's stack. */
 export const isOfSameProject = ({ project }: ForeignContainer, annotations: Annotations): boolean =>
@@ -56,6 +62,10 @@ export const foreignWriterText = (
   `container ${container.name} on node ${hostname} is writing to ${dataText(use)}, and two writers can ` +
   `corrupt the data. Stop it on that node: ${stopCommand(container)}`;
 
+/** The beginning of the error of a task that waits because of this container. */
+export const waitWordsFor = ({ project }: ForeignContainer): string =>
+  project === '' ? CAUSE_WORDS.otherWriter : CAUSE_WORDS.compose;
+
 /** The error of a task that waits for the container to stop. */
-export const composeWaitText = (...about: Parameters<typeof foreignWriterText>): string =>
-  CAUSE_WORDS.compose + foreignWriterText(...about);
+export const foreignWaitText = (...about: Parameters<typeof foreignWriterText>): string =>
+  waitWordsFor(about[0]) + foreignWriterText(...about);

@@ -25,13 +25,15 @@ type Options = {
   readonly runsOn?: string;
   /** Of a token. */
   readonly stack?: string;
+  /** Empty for a container without Compose's labels. */
+  readonly project?: string;
 };
 
 /** A container of another project has this key on node a. Returns the nodes for a new task, the refusals and the problems. */
 async function judge(
   mount: Init<Mount>,
   key: string,
-  { isRunning = true, constraints = [], runsOn, stack = '' }: Options = {},
+  { isRunning = true, constraints = [], runsOn, stack = '', project = 'blog' }: Options = {},
 ) {
   const lab = new LeaderLab();
   lab.lead(() => []);
@@ -65,7 +67,7 @@ async function judge(
   const mounts = [{ key, kind: key.startsWith('/') ? 'directory' : 'remote' }];
   const container = ForeignContainer.create({
     name: 'blog-db-1',
-    project: 'blog',
+    project,
     isRunning,
     mounts,
   });
@@ -96,10 +98,13 @@ test("[FOR1] readers, neighbors and mounts of the host's own directories are no 
     ['/srv', '/srv/db'],
     ['/db', '/db2'],
     ['/var/log', '/var/log'],
+    ['/var/log/nginx', '/var/log/nginx'],
     ['/var/lib', '/var/lib/mysql'],
+    ['/var/lib/docker', '/var/lib/docker/containers'],
   ]) {
     assert.deepEqual(await judge(bind(a), b), ['any', 0, 0], `${a} ${b}`);
     assert.deepEqual(await judge(bind(b), a), ['any', 0, 0], `${b} ${a}`);
+    assert.deepEqual(await judge(bind(b), a, { project: '' }), ['any', 0, 0], `${b} ${a}`);
   }
 });
 
@@ -115,6 +120,11 @@ test('[FOR2] [FOR3] a writer of remote data counts on every node, and blocks no 
   assert.deepEqual(await judge(nfs, ':/nas:/db', { runsOn: 'b' }), ['any', 0, 1]);
   assert.deepEqual(await judge(bind('/db'), '/db', { runsOn: 'b' }), ['any', 0, 0]);
   assert.deepEqual(await judge(bind('/db'), '/db', { runsOn: 'a' }), ['any', 0, 1]);
+});
+
+test("[FOR2] [FOR4] a container without Compose's labels stops a new service, and no established one", async () => {
+  assert.deepEqual(await judge(bind('/db'), '/db', { project: '' }), [['a'], 1, 0]);
+  assert.deepEqual(await judge(bind('/db'), '/db', { project: '', runsOn: 'a' }), ['any', 0, 1]);
 });
 
 test("[FOR6] the check of a stack's token does not see other projects", async () => {

@@ -1,14 +1,17 @@
-/** Sends a task that is new to its data to the node on which Docker Compose has that data (FOR2). */
+/** Sends a task that is new to its data to the node on which Docker Compose or another container has that data (FOR2). */
 import { concurrencyOf, replicasShare } from '../../../../shared/model/data/data-sharing.ts';
 import { dataText } from '../../../../shared/model/data/data.ts';
-import { composeWaitText, isOfSameProject } from '../../../../shared/stack/foreign-data.ts';
+import {
+  foreignWaitText,
+  isOfSameProject,
+  waitWordsFor,
+} from '../../../../shared/stack/foreign-data.ts';
 import { isAvailable } from '../../../../shared/model/nodes/node-status.ts';
-import { CAUSE_WORDS } from '../../../../shared/model/tasks/task-cause.ts';
 import type { TaskRow, View } from '../../../cluster/store/view.ts';
 import { claimantOf } from '../../../workloads/volumes/bindings.ts';
 import { firstUsesOf } from './first-use.ts';
 import {
-  composeUsersOf,
+  foreignUsersOf,
   isClusterWide,
   placedContainers,
 } from '../../../workloads/volumes/foreign/writers.ts';
@@ -32,17 +35,17 @@ export function withComposeData(
   const locate = locatorOf(view, task);
   let narrowed = pin;
   for (const use of firstUsesOf(view, row)) {
-    const users = composeUsersOf(containers, task, use);
+    const users = foreignUsersOf(containers, task, use);
     const own = users.find((each) => isOfSameProject(each, spec.annotations));
     if (isClusterWide(use)) {
       const writer = users.find(({ isRunning }) => isRunning);
-      if (writer !== undefined) return nowhere(composeWaitText(writer, use, writer.hostname));
+      if (writer !== undefined) return nowhere(foreignWaitText(writer, use, writer.hostname));
       continue;
     }
     const user = own ?? users[0];
     const isOnOneNode = concurrencyOf(spec) <= 1 || replicasShare(spec, use, policyOf(view, use));
     if (user === undefined || !isOnOneNode || locate(use).home !== undefined) continue;
-    const lead = `${CAUSE_WORDS.compose}container ${user.name} has ${dataText(use)} on node ${user.hostname}`;
+    const lead = `${waitWordsFor(user)}container ${user.name} has ${dataText(use)} on node ${user.hostname}`;
     const ids = nodesOfMachine(view, user.node.id)
       .filter(isAvailable)
       .map(({ id }) => id);

@@ -1,4 +1,4 @@
-/** Refuses a change that would write beside a container of Docker Compose, or start without its data (FOR4, FOR5). */
+/** Refuses a change that would write beside another container, or start without the data of Docker Compose (FOR4, FOR5). */
 import { scopedName } from '../../../../shared/model/stack-names.ts';
 import {
   type Facts,
@@ -22,7 +22,8 @@ import { DOCKER_LABEL, stackOf } from '../../../../shared/stack/labels.ts';
 import type { PlannedChange } from '../../../../shared/wire/gen/consequences.ts';
 import type { View } from '../../../cluster/store/view.ts';
 import type { VolumeInventory } from '../inventory.ts';
-import { composeUsersOf, type PlacedContainer, placedContainers } from './writers.ts';
+import { letterCaseRefusals } from './letter-case.ts';
+import { foreignUsersOf, type PlacedContainer, placedContainers } from './writers.ts';
 
 type Compared = {
   readonly facts: Facts;
@@ -41,12 +42,12 @@ function* secondWriters({ facts, containers, before, after }: Compared): Iterabl
   if (taskCount(after.spec) === 0) return;
   const task = claimantOfSlot({ id: after.name, spec: after.spec }, 1);
   for (const use of newAmong(written(after), written(before))) {
-    for (const writer of composeUsersOf(containers, task, use).filter(
+    for (const writer of foreignUsersOf(containers, task, use).filter(
       ({ isRunning }) => isRunning,
     )) {
       const home = homeOf(facts, after, use);
       if (home?.stays === true && !home.nodeIds.includes(writer.node.id)) continue;
-      const text = `cannot start service ${after.name}: Docker Compose's ${foreignWriterText(writer, use, writer.hostname)}`;
+      const text = `cannot start service ${after.name}: ${writer.project === '' ? '' : "Docker Compose's "}${foreignWriterText(writer, use, writer.hostname)}`;
       yield {
         code: 'second-writer',
         severity: 'refusal',
@@ -154,8 +155,12 @@ export function composeRefusals(
   view: View,
   inventory: VolumeInventory,
   facts: Facts,
-  { specs, stack }: PlannedChange,
+  change: PlannedChange,
 ): readonly Finding[] {
+  // The other refusals would advise copies into the volumes of the wrong name.
+  const misnamed = letterCaseRefusals(view, inventory, facts, change);
+  if (misnamed.length > 0) return misnamed;
+  const { specs, stack } = change;
   const containers = placedContainers(view, inventory).filter(
     ({ project }) => stack === '' || project === stack.toLowerCase(),
   );

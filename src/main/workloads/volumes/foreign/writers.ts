@@ -40,8 +40,8 @@ export function placedContainers(view: View, inventory: VolumeInventory): Placed
     .toSorted((a, b) => Number(b.isRunning) - Number(a.isRunning));
 }
 
-/** Compose's containers with this data. A node that the task's constraints exclude has other data under the same name. */
-export function composeUsersOf(
+/** The containers with this data. A node that the task's constraints exclude has other data under the same name. */
+export function foreignUsersOf(
   containers: readonly PlacedContainer[],
   task: Claimant,
   use: DataUse,
@@ -49,7 +49,6 @@ export function composeUsersOf(
   const matches = constraintTest(task.spec.placement?.constraints ?? []);
   return containers.filter(
     (each) =>
-      each.project !== '' &&
       sharesWrites(each, use, task.serviceAnnotations) &&
       (isClusterWide(use) || matches(each.node)),
   );

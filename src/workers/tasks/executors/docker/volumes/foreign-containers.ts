@@ -105,15 +105,14 @@ export async function listForeignContainers(
   return (await describe(docker, listed, abortSignal)).slice(0, REPORTED_CONTAINERS_MAX);
 }
 
-/** A container of Compose that is writing to some of this data right now. */
-export async function findComposeWriter(
+/** A container that is not a task, and is writing to some of this data right now. */
+export async function findForeignWriter(
   docker: Docker,
   uses: readonly DataUse[],
   service: Annotations,
   cancellation: Cancellation,
 ): Promise<{ readonly container: ForeignContainer; readonly use: DataUse } | undefined> {
-  const ofCompose = { filters: { label: [PROJECT_LABEL] } };
-  const listed = await call(() => docker.listContainers(ofCompose), cancellation);
+  const listed = await call(() => docker.listContainers(), cancellation);
   for (const container of await describe(docker, listed, cancellation.signal)) {
     for (const use of uses) {
       const keys = await keysOf(use);

@@ -29,9 +29,9 @@ import type { DataUse } from '../../../../../shared/model/data/data.ts';
 import { mountLabel } from '../../../../../shared/model/data/mount-labels.ts';
 import { BIND_LABEL } from '../../../../../shared/model/data/node-data.ts';
 import { isRun } from '../../../../../shared/model/services/runs.ts';
-import { composeWaitText, foreignWriterText } from '../../../../../shared/stack/foreign-data.ts';
+import { foreignWaitText, foreignWriterText } from '../../../../../shared/stack/foreign-data.ts';
 import type { Task } from '../../../../../shared/wire/gen/objects.ts';
-import { findComposeWriter } from './foreign-containers.ts';
+import { findForeignWriter } from './foreign-containers.ts';
 
 type TaskVolume = {
   readonly name: string;
@@ -197,12 +197,12 @@ export class VolumeChecks {
         first.push(use);
     }
     if (first.length === 0) return undefined;
-    const writer = await findComposeWriter(docker, first, task.serviceAnnotations, cancellation);
+    const writer = await findForeignWriter(docker, first, task.serviceAnnotations, cancellation);
     if (writer === undefined) return undefined;
     // A rejected task would be replaced on another node, without the data. A run is not replaced.
     return isRun(task.serviceAnnotations)
       ? new FatalError(foreignWriterText(writer.container, writer.use, hostname))
-      : new TemporaryError(composeWaitText(writer.container, writer.use, hostname));
+      : new TemporaryError(foreignWaitText(writer.container, writer.use, hostname));
   }
 
   /** Call after the container, and so each of its volumes, has been created. */
