@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { RESTART } from '../../src/main/orchestration/leader/services/core/restart.ts';
-import { NetworkSpec } from '../../src/shared/wire/gen/specs.ts';
 import { clockMs } from '../crowd/messages.ts';
 import { deployStack, tasksOf } from '../deploy/stacks.ts';
 import { untilAtRest } from '../support/process-stat.ts';
@@ -12,6 +11,7 @@ import { sentBytes } from '../tasks/figures.ts';
 import { measure, poll, TIMEOUT_MS } from '../tasks/measure.ts';
 import { createAll, untilStarted } from '../tasks/shapes.ts';
 import type { Side } from '../tasks/sides.ts';
+import { inStacks } from '../tasks/stacks.ts';
 
 export type Size = {
   readonly services: number;
@@ -31,14 +31,8 @@ export type Cluster = Side & {
 export type Figure = readonly [work: string, metric: string, unit: string, value: number];
 
 const DEPLOYED_SERVICES = 10;
-const SERVICES_PER_NETWORK = 5;
 const DEFAULT_HEARTBEAT_MS = 5000;
 const FIRST_PORT = 10_000;
-/**
- * The first subnet's address (10.144.0.0), which is above the networks that every benchmark cluster
- * has.
- */
-const FIRST_SUBNET = 0x0a_90_00_00;
 
 async function secondsOf(act: () => Promise<unknown>): Promise<number> {
   const fromMs = clockMs();
@@ -186,25 +180,7 @@ async function busy(cluster: Cluster): Promise<Figure[]> {
 
 /** Each stack of five services has a network of its own, and publishes no port. */
 export async function createOnStackNetworks(cluster: Cluster): Promise<Figure[]> {
-  const { manager, size } = cluster;
-  // Each service, task and node takes an address.
-  const addresses = SERVICES_PER_NETWORK * (1 + 2 * size.replicas);
-  const bits = Math.max(8, Math.ceil(Math.log2(addresses)) + 1);
-  const services: ServiceShape[] = [];
-  let networkId = '';
-  for (const [i, service] of servicesOf(size).entries()) {
-    if (i % SERVICES_PER_NETWORK === 0) {
-      const first = FIRST_SUBNET + (i / SERVICES_PER_NETWORK) * 2 ** bits;
-      const address = [24, 16, 8, 0].map((shift) => (first >>> shift) & 0xff).join('.');
-      const spec = NetworkSpec.create({
-        annotations: { name: `net${i}` },
-        driverConfig: { name: 'overlay' },
-        ipam: { configs: [{ subnet: `${address}/${32 - bits}` }] },
-      });
-      networkId = await manager.createNetwork(spec);
-    }
-    services.push({ ...service, stack: { networkId } });
-  }
+  const { services } = await inStacks(cluster.manager, servicesOf(cluster.size));
   return await create(cluster, services);
 }
 

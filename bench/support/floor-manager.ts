@@ -64,6 +64,7 @@ export class FloorManager implements Subject {
   }
 
   readonly createNetwork = unsupported;
+  readonly removeNetwork = unsupported;
   readonly update = unsupported;
 
   async create({ name, replicas: tasks }: ServiceShape): Promise<string> {

@@ -8,6 +8,8 @@ export const SHAPE_NAMES = [
   'slow',
   'grow',
   'many',
+  'stacks',
+  'apps',
   'update',
   'both',
   'restart',
@@ -18,6 +20,8 @@ export const SHAPE_NAMES = [
   'failover',
 ] as const;
 export type ShapeName = (typeof SHAPE_NAMES)[number];
+/** The workloads with a network for each stack. */
+export const STACK_SHAPES: readonly ShapeName[] = ['stacks', 'apps'];
 
 /**
  * Describes a run: the cluster that each compared manager gets, and the workloads (*shapes*) that
@@ -44,8 +48,8 @@ export type Plan = {
   readonly rounds: number;
   /** The workloads that run only one round. */
   readonly once: readonly ShapeName[];
-  /** The replicas of each service in the workload `many`. */
-  readonly replicas: number;
+  /** The replicas of each service. Default: 50 in `many`, and 5 in `stacks` and `apps`. */
+  readonly replicas?: number | undefined;
   /** How many services the workload `one` creates, each once the previous one runs. */
   readonly creates: number;
   /**
@@ -76,7 +80,6 @@ export const HEADLINE: Plan = {
   shapes: ['one'],
   rounds: 3,
   once: ['loss', 'failover'],
-  replicas: 50,
   creates: 1,
   docker: false,
   floor: false,
@@ -117,7 +120,10 @@ function oneOf<T extends string>(name: string, value: string, all: readonly T[])
   throw new CannotRun(`--${name} takes ${all.join(' or ')}, not "${value}"`);
 }
 
-function checkPlan({ shapes, docker, managers, tasks, workers, cpuPercent = 100 }: Plan): void {
+function checkPlan(plan: Plan): void {
+  const { shapes, docker, managers, tasks, workers, cpuPercent = 100 } = plan;
+  if (!plan.network && shapes.some((name) => STACK_SHAPES.includes(name)))
+    throw new CannotRun('stacks have networks; use --shapes many --replicas 5 with --no-network');
   const fault = shapes.find((name) => ['drain', 'loss', 'failover'].includes(name));
   if (docker && (fault !== undefined || managers > 1))
     throw new CannotRun(`${fault ?? '--managers'} is only measured for Skein; use --no-docker`);
@@ -135,9 +141,8 @@ export function planOf(args: readonly string[], defaults: Plan): Plan {
   const like = flags.like ?? (docker ? 'docker' : defaults.like);
   if (docker && like !== 'docker')
     throw new CannotRun("Docker's manager has no feeds for Skein-like workers; use --like docker");
-  const number = (
-    name: 'workers' | 'managers' | 'processes' | 'rounds' | 'replicas' | 'creates',
-  ): number => count(name, flags[name]) ?? defaults[name];
+  const number = (name: 'workers' | 'managers' | 'processes' | 'rounds' | 'creates'): number =>
+    count(name, flags[name]) ?? defaults[name];
   const plan: Plan = {
     ...defaults,
     tasks: flags.tasks?.split(',').flatMap((size) => count('tasks', size) ?? []) ?? defaults.tasks,
@@ -151,7 +156,7 @@ export function planOf(args: readonly string[], defaults: Plan): Plan {
     network,
     shapes: select('shapes', flags.shapes ?? defaults.shapes.join(), SHAPE_NAMES),
     rounds: number('rounds'),
-    replicas: number('replicas'),
+    replicas: count('replicas', flags.replicas) ?? defaults.replicas,
     creates: number('creates'),
     docker,
     inline: flags.inline,

@@ -10,9 +10,10 @@ import type { ServiceShape } from '../support/specs.ts';
 import { measure, type Measured, poll, TIMEOUT_MS } from './measure.ts';
 import type { ShapeName } from './plan.ts';
 import type { Side } from './sides.ts';
+import { asApps, inStacks } from './stacks.ts';
 
-/** The number of concurrent calls that create services. */
-const CREATES_AT_ONCE = 32;
+/** The number of concurrent calls that create or remove services. */
+const CALLS_AT_ONCE = 32;
 /** The most tasks that `grow` adds to a cluster that already has some. */
 const MORE_TASKS = 10_000;
 const PORTS = { first: 10_000, count: 20_000 } as const;
@@ -42,8 +43,19 @@ async function untilReplaced(side: Side, count: number): Promise<void> {
 
 const tasksOf = ({ counts }: Holdings): number => sum(counts.values());
 
+async function callForEach<T>(
+  all: readonly T[],
+  call: (item: T) => Promise<unknown>,
+): Promise<void> {
+  const left = all.values();
+  const callNext = async (): Promise<void> => {
+    for (const item of left) await call(item);
+  };
+  await Promise.all(Array.from({ length: CALLS_AT_ONCE }, callNext));
+}
+
 async function clear({ manager, crowd }: Side, ids: readonly string[]): Promise<void> {
-  for (const id of ids) await manager.remove(id);
+  await callForEach(ids, (id) => manager.remove(id));
   await crowd.until('the workers have no tasks', TIMEOUT_MS, ({ held }) => held === 0);
   await poll('no task is stored', async () => (await manager.stored()) === 0);
 }
@@ -99,29 +111,45 @@ export async function createAll(
   all: readonly ServiceShape[],
 ): Promise<string[]> {
   const ids: string[] = [];
-  const left = all.values();
-  const createNext = async (): Promise<void> => {
-    for (const service of left) ids.push(await manager.create(service));
-  };
-  await Promise.all(Array.from({ length: CREATES_AT_ONCE }, createNext));
+  await callForEach(all, async (service) => ids.push(await manager.create(service)));
   return ids;
 }
 
-const many: Shape = async (side, wanted) => {
-  const { replicas } = side.plan;
-  const all = Array.from({ length: Math.ceil(wanted / replicas) }, () =>
-    newService(side, replicas),
-  );
-  const tasks = all.length * replicas;
+const newServices = (side: Side, tasks: number, replicas: number): ServiceShape[] =>
+  Array.from({ length: Math.ceil(tasks / replicas) }, () => newService(side, replicas));
+
+/** Measures creating the services, several at a time, and then removes them. */
+async function upAll(side: Side, shape: string, all: readonly ServiceShape[]): Promise<Measured> {
+  const tasks = sum(all.map(({ replicas }) => replicas));
+  const expected = {
+    running: tasks,
+    isEven: !all.some(({ hasVolume }) => hasVolume),
+    hasManyNetworks: all.some(({ stack }) => stack?.name !== undefined),
+  };
   let ids: string[] = [];
-  const [shape, expected] = [`services of ${replicas}`, { running: tasks, isEven: true }];
   const measured = await measure(side, { shape, tasks, sinceService: true, expected }, async () => {
     ids = await createAll(side, all);
     await untilStarted(side, tasks);
   });
   await clear(side, ids);
-  return [measured];
+  return measured;
+}
+
+const many: Shape = async (side, tasks) => {
+  const { replicas = 50 } = side.plan;
+  return [await upAll(side, `services of ${replicas}`, newServices(side, tasks, replicas))];
 };
+
+/** Builds a workload of small stacks. Their networks are created before the measurement. */
+const stacks =
+  (shape: string, equip = (all: ServiceShape[]) => all): Shape =>
+  async (side, tasks) => {
+    const { manager, plan } = side;
+    const created = await inStacks(manager, newServices(side, tasks, plan.replicas ?? 5));
+    const measured = await upAll(side, shape, equip(created.services));
+    for (const id of created.networkIds) await manager.removeNetwork(id);
+    return [measured];
+  };
 
 type Running = { readonly id: string; readonly service: ServiceShape };
 
@@ -270,6 +298,8 @@ export const SHAPES: Readonly<Record<ShapeName, Shape>> = {
   slow,
   grow,
   many,
+  stacks: stacks('small stacks'),
+  apps: stacks('stacks with routes and volumes', asApps),
   update: changing(rollOut),
   both,
   restart: exits('one task restarts', 1, () => 1),
