@@ -227,6 +227,29 @@ export function describeForeignData(useLab: UseLab): void {
       },
     );
 
+    longTest("[FOR1] [FOR4] a container without Compose's labels is a writer too", async () => {
+      await onNode('docker run -d --name=bare --network=none -v=bare_data:/data busybox sleep 999');
+      await deploy('bare', { ...NAMED, keys: { deploy: { replicas: 0 } } });
+      assert.match(
+        await refusal('bare', NAMED, 5),
+        /waiting for another writer: container bare on/,
+      );
+      const volumes = { data: { external: true, name: 'bare_data' } };
+      assert.match(await refusal('second', { ...NAMED, volumes }), /_db: container bare on node a/);
+      await engine.docker('kill', 'bare');
+      await deploy('bare', NAMED);
+      await runs('bare');
+    });
+
+    longTest('[FOR7] a name in capitals is refused, also when only volumes remain', async () => {
+      await composeUp('myshop', NAMED);
+      await engine.docker('exec', 'myshop-db-1', 'sh', '-c', 'echo order >/data/row');
+      assert.match(await refusal('MyShop', NAMED), /name the stack myshop/);
+      await engine.docker('rm', '-f', 'myshop-db-1');
+      assert.match(await refusal('MyShop', NAMED), /volume myshop_data.*name the stack myshop/);
+      assert.deepEqual(await tasksOf('MyShop'), []);
+    });
+
     longTest('[FOR1] [FOR3] readers, sockets and system paths are no writers', async () => {
       const path = lab.folder('calm-data');
       const socket = join(lab.folder('links'), 'socket');

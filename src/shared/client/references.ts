@@ -1,8 +1,11 @@
 /** Finds what a spec names: its networks, secrets and configs get the ids that the cluster gave them. */
 import assert from 'node:assert/strict';
+import { shellQuote } from '../kit/shell-quote.ts';
 import { type ReferenceKind, specReferences } from '../model/services/spec-references.ts';
+import type { Network } from '../wire/gen/objects.ts';
 import type { ServiceSpec } from '../wire/gen/specs.ts';
 import type { Control } from './cluster.ts';
+import { ClientError, hasClientCode } from './errors.ts';
 import { findConfig, findNetwork, findSecret } from './lookup.ts';
 import { containerOf, withContainer, withTask } from '../spec/edit.ts';
 import { withRouteNames } from '../model/routes/route-access.ts';
@@ -48,7 +51,22 @@ export function withResolved(
   return withCredentialConfig(withContainer(withNetworks, { secrets, configs }));
 }
 
-const FINDERS = { network: findNetwork, secret: findSecret, config: findConfig } as const;
+/** Follows "not found". A client cannot see the nodes' own networks, but its user does in `docker network ls`. */
+export const missingNetworkAdvice = (name: string): string =>
+  " in the cluster; a service cannot join a network that only Docker has, such as a shared proxy's. " +
+  'Replace that proxy with routes, or let it forward to a port that the service publishes on a private address. ' +
+  `To share a network between stacks, run: skein network create ${shellQuote(name)}`;
+
+async function findJoinedNetwork(control: Control, name: string): Promise<Network> {
+  try {
+    return await findNetwork(control, name);
+  } catch (error) {
+    if (!hasClientCode(error, 'not-found')) throw error;
+    throw new ClientError('not-found', error.message + missingNetworkAdvice(name));
+  }
+}
+
+const FINDERS = { network: findJoinedNetwork, secret: findSecret, config: findConfig } as const;
 
 /** @throws ClientError for a name that means nothing, or more than one thing */
 export async function withReferences(control: Control, spec: ServiceSpec): Promise<ServiceSpec> {

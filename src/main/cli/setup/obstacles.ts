@@ -43,8 +43,10 @@ function ofDocker(facts: Facts, wanted: Wanted): readonly string[] {
   const { docker, hasSnapDocker, isInSwarm, packageManager } = facts;
   if (isInSwarm) {
     return [
-      'the host\'s Docker Engine is in a swarm. To keep its services, use "skein takeover" ' +
-        '(docs/guides/from-swarm.md); otherwise run "docker swarm leave" there',
+      "the host's Docker Engine is in a swarm. If a panel or another program manages that swarm, use another server " +
+        "(docs/guides/from-other-tools.md): a takeover ends the engine's swarm API, and leaving removes the services. " +
+        'If you manage it yourself, keep its services with "skein takeover" (docs/guides/from-swarm.md), ' +
+        'or run "docker swarm leave" there',
     ];
   }
   const needsEngine = wanted.executor === 'docker' || wanted.installsDocker;

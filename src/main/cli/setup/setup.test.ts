@@ -35,6 +35,7 @@ test('[SET1] every obstacle is named', () => {
   );
   assert.match(found('glibc='), /another C library/);
   assert.match(found('swarm=active\nlistening=0949'), /^[^\n]*"skein takeover"[^\n]*$/);
+  assert.match(found('swarm=active'), /If a panel .* use another server .* yourself.*takeover/);
   assert.match(found('listening=0949\nlistening=1F0B'), /2377 is in use.*\n.*7947 is in use/);
   assert.equal(found('listening=0949', { role: 'worker' }), '');
   assert.match(found('docker=stopped'), /not running/);

@@ -2,7 +2,7 @@
 import { type ReferenceKind, specReferences } from '../../model/services/spec-references.ts';
 import type { Network } from '../../wire/gen/objects.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
-import { withResolved } from '../references.ts';
+import { missingNetworkAdvice, withResolved } from '../references.ts';
 import { byLowerName, type Draft, nameOf, type Stored } from './draft.ts';
 import { currentVersions, usedAmong } from './external-versions.ts';
 import type { Versions } from './plan/payloads.ts';
@@ -70,7 +70,9 @@ export function resolverOf(
       const found = find(kind, reference, spec.annotations.name);
       const [only] = found;
       if (only !== undefined && found.length === 1) return { id: only.id, name: nameOf(only) };
-      const why = only === undefined ? 'not found' : `is ambiguous (${found.length} matches found)`;
+      const advice = kind === 'network' && !isRollback ? missingNetworkAdvice(reference) : '';
+      const why =
+        only === undefined ? `not found${advice}` : `is ambiguous (${found.length} matches found)`;
       const subject = { kind: 'service', name: spec.annotations.name } as const;
       draft.refuse('missing-reference', subject, `${kind} ${reference} ${why}`);
       // The plan is refused. Other checks still run, and must not report the missing ID again.
