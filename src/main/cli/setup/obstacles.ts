@@ -44,7 +44,7 @@ function ofDocker(facts: Facts, wanted: Wanted): readonly string[] {
   if (isInSwarm) {
     return [
       "the host's Docker Engine is in a swarm. If a panel or another program manages that swarm, use another server " +
-        "(docs/guides/from-other-tools.md): a takeover ends the engine's swarm API, and leaving removes the services. " +
+        "(docs/reference/from-other-tools.md): a takeover ends the engine's swarm API, and leaving removes the services. " +
         'If you manage it yourself, keep its services with "skein takeover" (docs/guides/from-swarm.md), ' +
         'or run "docker swarm leave" there',
     ];
