@@ -39,7 +39,7 @@ function create(context: ControlContext, request: CreateConfigRequest): Promise<
   refuseProblems(configProblems(spec));
   const id = context.env.newId();
   const { name } = spec.annotations;
-  const taken = new RpcError(Code.ALREADY_EXISTS, `config ${name} already exists`);
+  const taken = () => new RpcError(Code.ALREADY_EXISTS, `config ${name} already exists`);
   return context.store.update((tx) => {
     inWords({ NAME_CONFLICT: taken }, () => tx.configs.create(Config.create({ id, spec })));
     return found(tx.configs.get(id), 'config', id);

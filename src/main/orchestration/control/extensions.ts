@@ -34,7 +34,8 @@ function create(context: ControlContext, request: CreateExtensionRequest): Promi
   }
   refuseReserved('create', 'extension', annotations.name);
   const extension = Extension.create({ id: context.env.newId(), annotations, description });
-  const taken = new RpcError(Code.ALREADY_EXISTS, `extension ${annotations.name} already exists`);
+  const taken = () =>
+    new RpcError(Code.ALREADY_EXISTS, `extension ${annotations.name} already exists`);
   return context.store.update((tx) => {
     inWords({ NAME_CONFLICT: taken }, () => tx.extensions.create(extension));
     return found(tx.extensions.get(extension.id), 'extension', extension.id);

@@ -42,11 +42,9 @@ function create(context: ControlContext, request: CreateResourceRequest): Promis
   refuseReserved('create', 'resource', annotations.name);
   const resource = Resource.create({ id: context.env.newId(), annotations, kind, payload });
   const words = {
-    NAME_CONFLICT: new RpcError(
-      Code.ALREADY_EXISTS,
-      `A resource with name ${annotations.name} already exists`,
-    ),
-    KIND_UNREGISTERED: invalidArgument(`Kind ${kind} is not registered`),
+    NAME_CONFLICT: () =>
+      new RpcError(Code.ALREADY_EXISTS, `A resource with name ${annotations.name} already exists`),
+    KIND_UNREGISTERED: () => invalidArgument(`Kind ${kind} is not registered`),
   };
   return context.store.update((tx) => {
     inWords(words, () => tx.resources.create(resource));
@@ -86,7 +84,7 @@ function update({ store }: ControlContext, request: UpdateResourceRequest): Prom
       annotations: annotations ?? stored.annotations,
       payload: payload ?? stored.payload,
     };
-    const words = { OUT_OF_SEQUENCE: invalidArgument('update out of sequence') };
+    const words = { OUT_OF_SEQUENCE: () => invalidArgument('update out of sequence') };
     inWords(words, () => tx.resources.update(resource));
     return found(tx.resources.get(id), 'resource', id);
   });

@@ -47,7 +47,7 @@ async function create(context: ControlContext, request: CreateSecretRequest): Pr
   await refuseUnknownDriver(context, spec);
   const id = context.env.newId();
   const { name } = spec.annotations;
-  const taken = new RpcError(Code.ALREADY_EXISTS, `secret ${name} already exists`);
+  const taken = () => new RpcError(Code.ALREADY_EXISTS, `secret ${name} already exists`);
   return context.store.update((tx) => {
     inWords({ NAME_CONFLICT: taken }, () => tx.secrets.create(Secret.create({ id, spec })));
     return found(tx.secrets.get(id), 'secret', id);

@@ -4,13 +4,13 @@ import { StoreError, type StoreErrorCode } from '../../cluster/store/transaction
 
 /** Runs a store write, replacing the listed store errors with the call's own. */
 export function inWords<T>(
-  words: Readonly<Partial<Record<StoreErrorCode, RpcError>>>,
+  words: Readonly<Partial<Record<StoreErrorCode, () => RpcError>>>,
   fn: () => T,
 ): T {
   try {
     return fn();
   } catch (error) {
-    const mapped = error instanceof StoreError ? words[error.code] : undefined;
+    const mapped = error instanceof StoreError ? words[error.code]?.() : undefined;
     throw mapped ?? error;
   }
 }
