@@ -3586,6 +3586,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
   'skein.v1.WatchNetworksRequest': [
     ['virtual_ips', 'virtualIps', 10, 'bool', 'optional'],
     ['journal', 'journal', 130, 'bool', 'optional'],
+    ['host_records', 'hostRecords', 131, 'bool', 'optional'],
   ],
   'skein.v1.NetworkChanges': [
     ['complete', 'complete', 1, 'bool', 'optional'],
@@ -3595,6 +3596,13 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['virtual_ips', 'virtualIps', 11, 'skein.v1.VirtualIpChanges', 'optional'],
     ['journal', 'journal', 130, 'skein.v1.JournalHeader', 'optional'],
     ['entries', 'entries', 131, 'skein.v1.JournalEntry', 'repeated'],
+    ['host_records', 'hostRecords', 132, 'skein.v1.HostRecord', 'repeated'],
+  ],
+  'skein.v1.HostRecord': [
+    ['number', 'number', 1, 'uint64', 'optional'],
+    ['id', 'id', 2, 'string', 'optional'],
+    ['address', 'address', 3, 'string', 'optional'],
+    ['wireguard', 'wireguard', 4, 'skein.v1.WireGuardPeer', 'optional'],
   ],
   'skein.v1.JournalHeader': [
     ['sequence', 'sequence', 1, 'uint64', 'optional'],
@@ -3602,6 +3610,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['left_networks', 'leftNetworks', 3, 'string', 'repeated'],
     ['left_local_networks', 'leftLocalNetworks', 4, 'string', 'repeated'],
     ['same_own', 'sameOwn', 5, 'bool', 'optional'],
+    ['forget_host_records', 'forgetHostRecords', 6, 'bool', 'optional'],
   ],
   'skein.v1.JournalEntry': [
     ['network_id', 'networkId', 1, 'string', 'optional'],
@@ -3633,6 +3642,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['address', 'address', 3, 'string', 'optional'],
     ['wireguard', 'wireguard', 4, 'skein.v1.WireGuardPeer', 'optional'],
     ['attachments', 'attachments', 5, 'string', 'repeated'],
+    ['record', 'record', 6, 'uint64', 'optional'],
   ],
   'skein.v1.JournalTask': [
     ['number', 'number', 1, 'uint64', 'optional'],

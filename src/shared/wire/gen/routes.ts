@@ -2447,20 +2447,26 @@ export const NeighbourPlace: Codec<NeighbourPlace> = {
 export type WatchNetworksRequest = {
   readonly virtualIps: boolean;
   readonly journal: boolean;
+  readonly hostRecords: boolean;
 };
 
-const KNOWN_WatchNetworksRequest: ReadonlySet<number> = new Set([10, 130]);
+const KNOWN_WatchNetworksRequest: ReadonlySet<number> = new Set([10, 130, 131]);
 export const WatchNetworksRequest: Codec<WatchNetworksRequest> = {
   name: 'skein.v1.WatchNetworksRequest',
   create(init: Init<WatchNetworksRequest> = {}): WatchNetworksRequest {
     return {
       virtualIps: init.virtualIps ?? false,
       journal: init.journal ?? false,
+      hostRecords: init.hostRecords ?? false,
     };
   },
   encode: (message) => encodeWith(WatchNetworksRequest.write, message),
   decode: (bytes) => decodeWith('skein.v1.WatchNetworksRequest', WatchNetworksRequest.read, bytes),
   write(w: Writer, m: WatchNetworksRequest): void {
+    if (m.hostRecords !== false) {
+      w.bool(m.hostRecords);
+      w.varint(1048);
+    }
     if (m.journal !== false) {
       w.bool(m.journal);
       w.varint(1040);
@@ -2473,6 +2479,7 @@ export const WatchNetworksRequest: Codec<WatchNetworksRequest> = {
   read(r: Reader, end: number): WatchNetworksRequest {
     let _virtualIps: boolean = false;
     let _journal: boolean = false;
+    let _hostRecords: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -2482,6 +2489,9 @@ export const WatchNetworksRequest: Codec<WatchNetworksRequest> = {
         case 1040:
           _journal = r.bool();
           break;
+        case 1048:
+          _hostRecords = r.bool();
+          break;
         default:
           r.skip(tag, KNOWN_WatchNetworksRequest);
       }
@@ -2489,6 +2499,7 @@ export const WatchNetworksRequest: Codec<WatchNetworksRequest> = {
     return {
       virtualIps: _virtualIps,
       journal: _journal,
+      hostRecords: _hostRecords,
     };
   },
 };
@@ -2501,9 +2512,10 @@ export type NetworkChanges = {
   readonly virtualIps: VirtualIpChanges | undefined;
   readonly journal: JournalHeader | undefined;
   readonly entries: readonly JournalEntry[];
+  readonly hostRecords: readonly HostRecord[];
 };
 
-const KNOWN_NetworkChanges: ReadonlySet<number> = new Set([1, 2, 3, 10, 11, 130, 131]);
+const KNOWN_NetworkChanges: ReadonlySet<number> = new Set([1, 2, 3, 10, 11, 130, 131, 132]);
 export const NetworkChanges: Codec<NetworkChanges> = {
   name: 'skein.v1.NetworkChanges',
   create(init: Init<NetworkChanges> = {}): NetworkChanges {
@@ -2516,12 +2528,19 @@ export const NetworkChanges: Codec<NetworkChanges> = {
         init.virtualIps === undefined ? undefined : VirtualIpChanges.create(init.virtualIps),
       journal: init.journal === undefined ? undefined : JournalHeader.create(init.journal),
       entries: (init.entries ?? []).map((v) => JournalEntry.create(v)),
+      hostRecords: (init.hostRecords ?? []).map((v) => HostRecord.create(v)),
     };
   },
   encode: (message) => encodeWith(NetworkChanges.write, message),
   decode: (bytes) => decodeWith('skein.v1.NetworkChanges', NetworkChanges.read, bytes),
   write(w: Writer, m: NetworkChanges): void {
     let mark = 0;
+    for (let i = m.hostRecords.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      HostRecord.write(w, m.hostRecords[i]!);
+      w.close(mark);
+      w.varint(1058);
+    }
     for (let i = m.entries.length - 1; i >= 0; i -= 1) {
       mark = w.length;
       JournalEntry.write(w, m.entries[i]!);
@@ -2570,6 +2589,7 @@ export const NetworkChanges: Codec<NetworkChanges> = {
     let _virtualIps: VirtualIpChanges | undefined;
     let _journal: JournalHeader | undefined;
     const _entries: JournalEntry[] = [];
+    const _hostRecords: HostRecord[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -2599,6 +2619,10 @@ export const NetworkChanges: Codec<NetworkChanges> = {
           _entries.push(JournalEntry.read(r, (inner = r.nested(end))));
           r.leave(inner);
           break;
+        case 1058:
+          _hostRecords.push(HostRecord.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
         default:
           r.skip(tag, KNOWN_NetworkChanges);
       }
@@ -2611,6 +2635,83 @@ export const NetworkChanges: Codec<NetworkChanges> = {
       virtualIps: _virtualIps,
       journal: _journal,
       entries: _entries,
+      hostRecords: _hostRecords,
+    };
+  },
+};
+
+export type HostRecord = {
+  readonly number: number;
+  readonly id: string;
+  readonly address: string;
+  readonly wireguard: WireGuardPeer | undefined;
+};
+
+const KNOWN_HostRecord: ReadonlySet<number> = new Set([1, 2, 3, 4]);
+export const HostRecord: Codec<HostRecord> = {
+  name: 'skein.v1.HostRecord',
+  create(init: Init<HostRecord> = {}): HostRecord {
+    return {
+      number: init.number ?? 0,
+      id: init.id ?? '',
+      address: init.address ?? '',
+      wireguard: init.wireguard === undefined ? undefined : WireGuardPeer.create(init.wireguard),
+    };
+  },
+  encode: (message) => encodeWith(HostRecord.write, message),
+  decode: (bytes) => decodeWith('skein.v1.HostRecord', HostRecord.read, bytes),
+  write(w: Writer, m: HostRecord): void {
+    let mark = 0;
+    if (m.wireguard !== undefined) {
+      mark = w.length;
+      WireGuardPeer.write(w, m.wireguard);
+      w.close(mark);
+      w.varint(34);
+    }
+    if (m.address !== '') {
+      w.string(m.address);
+      w.varint(26);
+    }
+    if (m.id !== '') {
+      w.string(m.id);
+      w.varint(18);
+    }
+    if (m.number !== 0) {
+      w.varint(m.number);
+      w.varint(8);
+    }
+  },
+  read(r: Reader, end: number): HostRecord {
+    let inner = 0;
+    let _number: number = 0;
+    let _id: string = '';
+    let _address: string = '';
+    let _wireguard: WireGuardPeer | undefined;
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 8:
+          _number = r.varint();
+          break;
+        case 18:
+          _id = r.string();
+          break;
+        case 26:
+          _address = r.string();
+          break;
+        case 34:
+          _wireguard = WireGuardPeer.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
+        default:
+          r.skip(tag, KNOWN_HostRecord);
+      }
+    }
+    return {
+      number: _number,
+      id: _id,
+      address: _address,
+      wireguard: _wireguard,
     };
   },
 };
@@ -2621,9 +2722,10 @@ export type JournalHeader = {
   readonly leftNetworks: readonly string[];
   readonly leftLocalNetworks: readonly string[];
   readonly sameOwn: boolean;
+  readonly forgetHostRecords: boolean;
 };
 
-const KNOWN_JournalHeader: ReadonlySet<number> = new Set([1, 2, 3, 4, 5]);
+const KNOWN_JournalHeader: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6]);
 export const JournalHeader: Codec<JournalHeader> = {
   name: 'skein.v1.JournalHeader',
   create(init: Init<JournalHeader> = {}): JournalHeader {
@@ -2633,11 +2735,16 @@ export const JournalHeader: Codec<JournalHeader> = {
       leftNetworks: [...(init.leftNetworks ?? [])],
       leftLocalNetworks: [...(init.leftLocalNetworks ?? [])],
       sameOwn: init.sameOwn ?? false,
+      forgetHostRecords: init.forgetHostRecords ?? false,
     };
   },
   encode: (message) => encodeWith(JournalHeader.write, message),
   decode: (bytes) => decodeWith('skein.v1.JournalHeader', JournalHeader.read, bytes),
   write(w: Writer, m: JournalHeader): void {
+    if (m.forgetHostRecords !== false) {
+      w.bool(m.forgetHostRecords);
+      w.varint(48);
+    }
     if (m.sameOwn !== false) {
       w.bool(m.sameOwn);
       w.varint(40);
@@ -2665,6 +2772,7 @@ export const JournalHeader: Codec<JournalHeader> = {
     const _leftNetworks: string[] = [];
     const _leftLocalNetworks: string[] = [];
     let _sameOwn: boolean = false;
+    let _forgetHostRecords: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -2683,6 +2791,9 @@ export const JournalHeader: Codec<JournalHeader> = {
         case 40:
           _sameOwn = r.bool();
           break;
+        case 48:
+          _forgetHostRecords = r.bool();
+          break;
         default:
           r.skip(tag, KNOWN_JournalHeader);
       }
@@ -2693,6 +2804,7 @@ export const JournalHeader: Codec<JournalHeader> = {
       leftNetworks: _leftNetworks,
       leftLocalNetworks: _leftLocalNetworks,
       sameOwn: _sameOwn,
+      forgetHostRecords: _forgetHostRecords,
     };
   },
 };
@@ -3006,9 +3118,10 @@ export type JournalHost = {
   readonly address: string;
   readonly wireguard: WireGuardPeer | undefined;
   readonly attachments: readonly string[];
+  readonly record: number;
 };
 
-const KNOWN_JournalHost: ReadonlySet<number> = new Set([1, 2, 3, 4, 5]);
+const KNOWN_JournalHost: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6]);
 export const JournalHost: Codec<JournalHost> = {
   name: 'skein.v1.JournalHost',
   create(init: Init<JournalHost> = {}): JournalHost {
@@ -3018,12 +3131,17 @@ export const JournalHost: Codec<JournalHost> = {
       address: init.address ?? '',
       wireguard: init.wireguard === undefined ? undefined : WireGuardPeer.create(init.wireguard),
       attachments: [...(init.attachments ?? [])],
+      record: init.record ?? 0,
     };
   },
   encode: (message) => encodeWith(JournalHost.write, message),
   decode: (bytes) => decodeWith('skein.v1.JournalHost', JournalHost.read, bytes),
   write(w: Writer, m: JournalHost): void {
     let mark = 0;
+    if (m.record !== 0) {
+      w.varint(m.record);
+      w.varint(48);
+    }
     for (let i = m.attachments.length - 1; i >= 0; i -= 1) {
       w.string(m.attachments[i]!);
       w.varint(42);
@@ -3054,6 +3172,7 @@ export const JournalHost: Codec<JournalHost> = {
     let _address: string = '';
     let _wireguard: WireGuardPeer | undefined;
     const _attachments: string[] = [];
+    let _record: number = 0;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -3073,6 +3192,9 @@ export const JournalHost: Codec<JournalHost> = {
         case 42:
           _attachments.push(r.string());
           break;
+        case 48:
+          _record = r.varint();
+          break;
         default:
           r.skip(tag, KNOWN_JournalHost);
       }
@@ -3083,6 +3205,7 @@ export const JournalHost: Codec<JournalHost> = {
       address: _address,
       wireguard: _wireguard,
       attachments: _attachments,
+      record: _record,
     };
   },
 };

@@ -8,31 +8,34 @@ const KEPT_BYTES_PER_RECORD = 128;
 /** Unread changes may exceed twice the size of the table by this many. */
 const SPARE_CHANGES = 64;
 
-export type JournalTable<Key> = {
+/** Something encoded, with its size in bytes. */
+export type Sized = { readonly length: number };
+
+export type JournalTable<Key, Entry = Uint8Array> = {
   /** The number of records. */
   readonly size: number;
   /** Whether a node applies the entries of a message as one change. Only then may it get an earlier snapshot. */
   readonly isAppliedAtOnce?: boolean;
   /** The current state of these keys, some of which may have been removed. */
-  encodeChanges(keys: ReadonlySet<Key>, sequence: number): Uint8Array;
-  encodeSnapshot(sequence: number): Uint8Array;
+  encodeChanges(keys: ReadonlySet<Key>, sequence: number): Entry;
+  encodeSnapshot(sequence: number): Entry;
 };
 
-type Snapshot = { readonly sequence: number; readonly bytes: Uint8Array };
+type Snapshot<Entry> = { readonly sequence: number; readonly entry: Entry };
 
-export class Journal<Key> {
-  readonly #table: JournalTable<Key>;
+export class Journal<Key, Entry extends Sized = Uint8Array> {
+  readonly #table: JournalTable<Key, Entry>;
   /** The listeners of readers that are up to date. */
   readonly #waiting = new Set<() => void>();
   /** Keys that changed after the last entry. Undefined while every reader needs a snapshot anyway. */
   #changed: Set<Key> | undefined;
-  #entries: Uint8Array[] = [];
+  #entries: Entry[] = [];
   #entryBytes = 0;
   #sequence = 0;
   /** Kept only while all entries after it are. */
-  #snapshot: Snapshot | undefined;
+  #snapshot: Snapshot<Entry> | undefined;
 
-  constructor(table: JournalTable<Key>) {
+  constructor(table: JournalTable<Key, Entry>) {
     this.#table = table;
   }
 
@@ -62,25 +65,25 @@ export class Journal<Key> {
   }
 
   /** The entries after a position. They begin with a snapshot for a reader that has none, or is too far behind. */
-  read(position: number | undefined): readonly Uint8Array[] {
+  read(position: number | undefined): readonly Entry[] {
     this.#append();
     if (position !== undefined && this.#hasEntriesAfter(position)) return this.#after(position);
     if (this.#snapshot !== undefined) {
-      const { bytes, sequence } = this.#snapshot;
+      const { entry, sequence } = this.#snapshot;
       const entries = this.#after(sequence);
-      const bytesMax = this.#table.isAppliedAtOnce === true ? bytes.length : 0;
-      if (byteLength(entries) <= bytesMax) return [bytes, ...entries];
+      const bytesMax = this.#table.isAppliedAtOnce === true ? entry.length : 0;
+      if (byteLength(entries) <= bytesMax) return [entry, ...entries];
     }
-    const bytes = this.#table.encodeSnapshot(this.#sequence);
-    this.#snapshot = { sequence: this.#sequence, bytes };
-    return [bytes];
+    const entry = this.#table.encodeSnapshot(this.#sequence);
+    this.#snapshot = { sequence: this.#sequence, entry };
+    return [entry];
   }
 
   #hasEntriesAfter(position: number): boolean {
     return position >= this.#sequence - this.#entries.length;
   }
 
-  #after(position: number): readonly Uint8Array[] {
+  #after(position: number): readonly Entry[] {
     return this.#entries.slice(this.#entries.length - (this.#sequence - position));
   }
 
@@ -109,5 +112,5 @@ export class Journal<Key> {
   }
 }
 
-export const byteLength = (parts: readonly Uint8Array[]): number =>
+export const byteLength = (parts: readonly Sized[]): number =>
   parts.reduce((sum, { length }) => sum + length, 0);
