@@ -1,5 +1,6 @@
 /**
- * Plots the time of a creation from 10,000 tasks to a million, without a network, on one large network, and with a network for each stack.
+ * Plots the time of a creation from 10,000 tasks to a million. Large services run without a network and on one that they
+ * share, and small ones without a network and with one for each stack.
  *
  *     npm run bench -- growth docs/reference/growth.svg --full
  */
@@ -33,14 +34,17 @@ function seriesOf(session: Session): ReadonlyMap<string, readonly Row[]> {
       const size = { services: services * parts, replicas: replicas / parts, workers };
       return { ...row, size, managers: 1 };
     });
+  // The same number of tasks, in services of ten replicas.
+  const small = (row: Pick<Row, 'run' | 'hasNetworks'>): Row[] =>
+    rowsOf(stacks, row, replicas / STACK_REPLICAS);
   return new Map([
-    ['Without a network', rowsOf(plain, { run: create })],
-    ['One network, with ports', rowsOf(networked, { run: createOnOneNetwork, hasNetworks: true })],
-    // The same number of tasks, in services of ten replicas. A stack has five of them.
+    ['Large services, no network', rowsOf(plain, { run: create })],
     [
-      'A network for each stack',
-      rowsOf(stacks, { run: createOnStackNetworks, hasNetworks: true }, replicas / STACK_REPLICAS),
+      'Large, one network, ports',
+      rowsOf(networked, { run: createOnOneNetwork, hasNetworks: true }),
     ],
+    ['Small services, no network', small({ run: create })],
+    ['Small, a network for five', small({ run: createOnStackNetworks, hasNetworks: true })],
   ]);
 }
 

@@ -87,6 +87,45 @@ function besideDocker(): GoalRow[] {
   ];
 }
 
+function smallStacks(): GoalRow[] {
+  /** The most that Skein may need, as a share of Docker's figure. */
+  const shares = {
+    skein: { wall: 0.35, cpu: 0.12 },
+    "skein, Docker's workers": { wall: 0.5, cpu: 0.15 },
+  };
+  return Object.entries(shares).flatMap(([side, byMetric]) =>
+    Object.entries(byMetric).map(([metric, share]) => ({
+      work: `500 services on 100 networks: Docker's ${metric === 'cpu' ? 'CPU' : 'time'} over that of ${side}`,
+      goal: { atLeast: 1 / share },
+      bench: 'headline',
+      scenario: exactly('small stacks, 2,500 tasks on 20 workers'),
+      side: `docker / ${side}`,
+      metric,
+      unit: 'x',
+      command: 'headline -- --shapes stacks --rounds 3',
+    })),
+  );
+}
+
+function manyNetworks(): GoalRow[] {
+  const row = (side: string, metric: string, unit: string, atMost: number): GoalRow => ({
+    work: `100,000 tasks in 10,000 services on 2,000 networks: ${metric}, ${side}`,
+    goal: { atMost },
+    bench: 'million',
+    scenario: exactly('networks, 10000 services of 10 on 500 workers: creation'),
+    side,
+    metric,
+    unit,
+    command:
+      'million -- --rows networks --services 10000 --replicas 10 --workers 500 --base eb607663',
+  });
+  return [
+    row('skein / base', 'time', 'x', 1 / 3),
+    row('skein', 'sent to workers', 'MB', 1000),
+    row('skein', 'peak memory', 'MiB', 2048),
+  ];
+}
+
 function aSmallDeploy(): GoalRow {
   return {
     work: "a small deploy beside ten times the services: the manager's CPU",
@@ -338,6 +377,8 @@ export const GOALS: readonly GoalRow[] = [
   ...placement(),
   ...networked(),
   ...besideDocker(),
+  ...smallStacks(),
+  ...manyNetworks(),
   ...PEER_TARGETS,
   aSmallDeploy(),
   aLargeCluster(),
@@ -357,7 +398,7 @@ export const GOALS: readonly GoalRow[] = [
 export const goalOf = ({ scenario, side, metric, unit }: Omit<Label, 'goal'>): Goal | undefined =>
   GOALS.find(
     (row) =>
-      ['tasks', 'compare', 'cluster', 'deploy'].includes(row.bench) &&
+      ['headline', 'tasks', 'compare', 'cluster', 'deploy'].includes(row.bench) &&
       row.scenario.test(scenario) &&
       (row.side ?? 'skein') === side &&
       row.metric === metric &&

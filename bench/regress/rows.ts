@@ -12,6 +12,7 @@ import { type Cleanup, skeinSide } from '../tasks/sides.ts';
 export const ROWS = [
   'networked',
   'many',
+  'stacks',
   'update',
   'serial',
   'drain',
@@ -92,6 +93,7 @@ export function rowsOf(sizes: Sizes): Readonly<Record<RowName, Row>> {
   return {
     networked: starts('one', networked, tasks, isTiny),
     many: starts('many', networked, tasks, isTiny),
+    stacks: starts('stacks', networked, Math.ceil(tasks / 2), isTiny),
     update: starts('update', networked, tasks, isTiny),
     serial: starts('update', { ...networked, parallelism: 1 }, networked.workers, isTiny),
     drain: starts('drain', networked, tasks, isTiny),

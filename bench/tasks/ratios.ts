@@ -21,13 +21,20 @@ const METRICS = {
 
 type Metric = keyof typeof METRICS;
 
+/** The name of a side whose manager is Skein's, and whose workers simulate Docker Engines. */
+export const withEngines = (side: string): string => `${side}, Docker's workers`;
+
 export const PAIRS: readonly (readonly [
   over: string,
   under: string,
   metrics: readonly Metric[],
 ])[] = [
   ['docker', 'skein', ['wall', 'cpu']],
+  ['docker', 'base', ['wall', 'cpu']],
+  ['docker', withEngines('skein'), ['wall', 'cpu']],
+  ['docker', withEngines('base'), ['wall', 'cpu']],
   ['skein', 'base', ['wall', 'cpu', 'main', 'sent']],
+  [withEngines('skein'), withEngines('base'), ['wall', 'cpu']],
   ['skein', 'inline', ['wall', 'cpu', 'main']],
   ['skein', 'floor', ['wall']],
   ['tenfold', 'this', ['cpu', 'main', 'sent']],
@@ -49,7 +56,8 @@ export function reportRatios(
     for (const metric of metrics) {
       const samples = ratios(above.map(METRICS[metric]), below.map(METRICS[metric]));
       const label = { scenario, side, metric, unit: 'x', better };
-      const isCost = under === 'base' && (metric === 'wall' || metric === 'cpu');
+      const isCost =
+        over === 'skein' && under === 'base' && (metric === 'wall' || metric === 'cpu');
       session.record({ ...label, goal: isCost ? BASE_GOAL : goalOf(label) }, samples);
     }
   }

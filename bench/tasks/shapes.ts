@@ -10,7 +10,7 @@ import type { ServiceShape } from '../support/specs.ts';
 import { measure, type Measured, poll, TIMEOUT_MS } from './measure.ts';
 import type { ShapeName } from './plan.ts';
 import type { Side } from './sides.ts';
-import { asApps, inStacks } from './stacks.ts';
+import { asApps, inStacks, STACK_REPLICAS } from './stacks.ts';
 
 /** The number of concurrent calls that create or remove services. */
 const CALLS_AT_ONCE = 32;
@@ -145,7 +145,8 @@ const stacks =
   (shape: string, equip = (all: ServiceShape[]) => all): Shape =>
   async (side, tasks) => {
     const { manager, plan } = side;
-    const created = await inStacks(manager, newServices(side, tasks, plan.replicas ?? 5));
+    const { replicas = STACK_REPLICAS } = plan;
+    const created = await inStacks(manager, newServices(side, tasks, replicas));
     const measured = await upAll(side, shape, equip(created.services));
     for (const id of created.networkIds) await manager.removeNetwork(id);
     return [measured];

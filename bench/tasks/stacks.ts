@@ -5,6 +5,8 @@ import type { ServiceShape } from '../support/specs.ts';
 import type { Subject } from '../support/subject.ts';
 
 const SERVICES_PER_STACK = 5;
+/** The replicas of each service, unless a run sets another number. */
+export const STACK_REPLICAS = 5;
 /**
  * The first subnet's address (10.144.0.0), which is above the networks that every benchmark cluster
  * has.

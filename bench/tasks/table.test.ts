@@ -29,6 +29,18 @@ test("the headline table has a column for each manager, and ratios only if Docke
   ]);
 });
 
+test('the headline table compares each kind of workers with its own base, and leaves out sides that skip a work', () => {
+  const times = { skein: 100, base: 400, 'skein, engines': 300, 'base, engines': 600 };
+  const sides = new Map(Object.entries(times).map(([name, ms]) => [name, [round(ms)]]));
+  const works = new Map([
+    ['stacks', sides],
+    ['apps', new Map([['base', [round(200)]]])],
+  ]);
+  const [, head = '', , compared = '', , , apps = ''] = headlineTable('title', works).split('\n');
+  assert.deepEqual(compared.trim().split(/ {2,}/), ['skein / base', '0.25 x', '0.50 x']);
+  assert.equal(apps.indexOf('0.20 s'), head.indexOf('base'));
+});
+
 test('the table has a row for each manager, and one that compares two managers round by round', () => {
   const sides = new Map([
     ['skein', [100, 200, 400].map(round)],

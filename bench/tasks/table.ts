@@ -73,26 +73,27 @@ export function table(rows: readonly Row[]): string {
   return ['', aligned(HEAD), ...body, '', foot].join('\n');
 }
 
-/** The column of Skein's manager with simulated Docker Engines as its workers. */
-export const ENGINE_SIDE = "skein, Docker's workers";
-
 /**
  * Formats the headline table, with a column for each side. Skein's columns also show Docker's
- * figure as a multiple of their own.
+ * figure as a multiple of their own, and their own as a multiple of an older version's.
  */
 export function headlineTable(title: string, works: ReadonlyMap<string, Row['sides']>): string {
-  const [first] = works.values();
-  const lines = [[title, ...(first?.keys() ?? [])]];
+  const names = [...new Set(works.values().flatMap((sides) => sides.keys()))];
+  const lines = [[title, ...names]];
   for (const [work, sides] of works) {
-    const docker = sides.get('docker');
     for (const [metric, of] of Object.entries(METRICS)) {
-      const all = [...sides.values()];
-      lines.push([`${work}: ${metric}`, ...all.map((rounds) => cell(rounds.map(of), 's'))]);
-      if (docker === undefined) continue;
-      const compared = all.map((rounds) =>
-        rounds === docker ? '' : cell(ratios(docker.map(of), rounds.map(of)), 'x'),
-      );
-      lines.push(['  docker / skein', ...compared]);
+      const samples = (name: string): number[] | undefined => sides.get(name)?.map(of);
+      const ratio = (over: string, under: string): number[] | undefined => {
+        const [above, below] = [samples(over), samples(under)];
+        return above && below && over !== under ? ratios(above, below) : undefined;
+      };
+      const add = (label: string, unit: string, figure: typeof samples): void => {
+        const cells = names.map(figure).map((values) => (values ? cell(values, unit) : ''));
+        if (cells.some(Boolean)) lines.push([label, ...cells]);
+      };
+      add(`${work}: ${metric}`, 's', samples);
+      add('  docker / skein', 'x', (name) => ratio('docker', name));
+      add('  skein / base', 'x', (name) => ratio(name, name.replace('skein', 'base')));
     }
   }
   return ['', ...lines.map(alignerOf(lines)), '', footOf(mostRounds([...works.values()]))].join(
