@@ -14,7 +14,7 @@ const COMPONENT = /^(?:src\/\w+\/[\w-]+|test)(?=\/)/;
 
 /** Other files would disturb one that measures the whole process, or replaces its clock or other globals. */
 const NEEDS_OWN_PROCESS =
-  /\bprocess\.(?:getActiveResourcesInfo|memoryUsage)\b|\bisKeptAlive\b|\bmock\.\w+\((?:globalThis|performance|process|Abort)/;
+  /\bprocess\.(?:getActiveResourcesInfo|memoryUsage)\b|\b(?:isKeptAlive|workOfLife)\b|\bmock\.\w+\((?:globalThis|performance|process|Abort)/;
 
 const SUFFIX = '.shared.mjs';
 

@@ -5,8 +5,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { RUNS_LONG } from '../../support/long.ts';
+import type { Work } from './counts.ts';
 import type { Phase, Size } from './life.ts';
-import type { Work } from './work.ts';
 
 // The counting must begin before the product's code is loaded.
 await import('./work.ts');

@@ -1,16 +1,16 @@
 /** Takes one cluster through its phases, and counts the work of each. */
 import assert from 'node:assert/strict';
-import { mock } from 'node:test';
-import { REAL_TURNS } from '../../../src/main/base/kit/turns.ts';
 import { serviceRows } from '../../../src/shared/client/lists.ts';
 import { COMPOSE_DEFAULTS, DEFAULTS_LABEL } from '../../../src/shared/model/compose-defaults.ts';
 import { STACK_LABEL } from '../../../src/shared/model/stack-names.ts';
-import { Cluster, Node } from '../../../src/shared/wire/gen/objects.ts';
-import { NodeSpecMembership, ServiceSpec } from '../../../src/shared/wire/gen/specs.ts';
+import { Cluster } from '../../../src/shared/wire/gen/objects.ts';
+import { ServiceSpec } from '../../../src/shared/wire/gen/specs.ts';
 import { MountType, NodeStatusState, TaskState } from '../../../src/shared/wire/gen/types.ts';
-import { EPOCH_MS, World } from '../world.ts';
+import type { World } from '../world.ts';
+import type { Work } from './counts.ts';
 import { Manager } from './manager.ts';
-import { takeWork, type Work } from './work.ts';
+import { inVirtualTime, spread } from './time.ts';
+import { takeWork } from './work.ts';
 import { Worker } from './worker.ts';
 
 export type Size = {
@@ -33,15 +33,6 @@ export type Phase =
   | 'listings'
   | 'update'
   | 'reconnection';
-
-/**
- * A phase's requests are spread over this time, so that few are batched. It is the same at every size, and so is
- * the number of heartbeats and other periodic work.
- */
-const SPREAD_MS = 8000;
-const SETTLE_MS = 7000;
-/** How often the global timers, which the feeds use, catch up with the virtual time. */
-const TICK_MS = 50;
 
 const CLUSTER = Cluster.create({ id: 'cluster', spec: { annotations: { name: 'default' } } });
 const INGRESS = {
@@ -100,7 +91,7 @@ class Life {
     const [stateless, withData] = [all.slice(0, services), all.slice(services)];
     await this.#manager.lead();
     await this.#spread([CLUSTER], (cluster) => this.#initialize(cluster));
-    await this.#phase('joins', () => this.#spread(this.#workers, (worker) => this.#join(worker)));
+    await this.#phase('joins', () => this.#spread(this.#workers, (worker) => worker.join()));
     await this.#phase('networks', () =>
       this.#spread(range(this.#size.networks), (i) => this.#createNetwork(i)),
     );
@@ -130,27 +121,13 @@ class Life {
     this.work.set(phase, new Map([...(await takeWork()), ...traffic]));
   }
 
-  async #spread<T>(items: readonly T[], act: (item: T) => Promise<unknown>): Promise<void> {
-    const world = this.#world;
-    let done = 0;
-    for (const [i, item] of items.entries())
-      world.after(
-        (i * SPREAD_MS) / items.length,
-        () => void act(item).then(() => (done += 1), world.fail),
-      );
-    await world.pass(SPREAD_MS + SETTLE_MS);
-    assert.equal(done, items.length, 'a request was not answered');
+  #spread<T>(items: readonly T[], act: (item: T) => Promise<unknown>): Promise<void> {
+    return spread(this.#world, items, act);
   }
 
   async #initialize(cluster: Cluster): Promise<void> {
     await this.#manager.stage.store.update((tx) => tx.clusters.create(cluster));
     if (this.#size.hasPorts) await this.#manager.client.control.CreateNetwork({ spec: INGRESS });
-  }
-
-  async #join(worker: Worker): Promise<void> {
-    const node = Node.create({ id: worker.id, spec: { membership: NodeSpecMembership.ACCEPTED } });
-    await this.#manager.stage.store.update((tx) => tx.nodes.create(node));
-    worker.connect();
   }
 
   async #createNetwork(i: number): Promise<void> {
@@ -201,21 +178,9 @@ class Life {
   }
 }
 
-export async function workOfLife(size: Size): Promise<ReadonlyMap<Phase, Work>> {
-  const world = new World(1n, undefined, EPOCH_MS);
-  const { turns } = world.time;
-  const real = { ...REAL_TURNS };
-  Object.assign(REAL_TURNS, turns);
-  performance.now = turns.nowMs;
-  mock.timers.enable({ apis: ['setTimeout', 'setInterval', 'Date'], now: EPOCH_MS });
-  turns.every(TICK_MS, () => mock.timers.tick(TICK_MS));
-  try {
+export const workOfLife = (size: Size): Promise<ReadonlyMap<Phase, Work>> =>
+  inVirtualTime(async (world) => {
     const life = new Life(size, world);
     await life.run();
     return life.work;
-  } finally {
-    mock.timers.reset();
-    Reflect.deleteProperty(performance, 'now');
-    Object.assign(REAL_TURNS, real);
-  }
-}
+  });

@@ -14,7 +14,7 @@ import { Code, RpcError } from '../../../src/shared/rpc/errors.ts';
 import { Encoded } from '../../../src/shared/rpc/service.ts';
 import { alone } from '../leader/alone.ts';
 import type { World } from '../world.ts';
-import { add, type Work } from './work.ts';
+import { add, type Work } from './counts.ts';
 
 export type Call = {
   readonly nodeId: string;

@@ -4,9 +4,7 @@
  */
 import { Session } from 'node:inspector/promises';
 import { setFlagsFromString } from 'node:v8';
-
-/** Counts by name: a function, or the messages or bytes of a call. */
-export type Work = Map<string, number>;
+import { add, type Work } from './counts.ts';
 
 const SOURCE = new URL('../../../src/', import.meta.url).href;
 /** The virtual time and the random numbers use the product's code too. */
@@ -20,10 +18,6 @@ session.connect();
 await session.post('Profiler.enable');
 // V8 counts the blocks only of code that is compiled after this.
 await session.post('Profiler.startPreciseCoverage', { callCount: true, detailed: true });
-
-export function add(work: Work, name: string, count: number): void {
-  work.set(name, (work.get(name) ?? 0) + count);
-}
 
 /** For each function, how often its busiest block has run since the last call. A file's callbacks count together. */
 export async function takeWork(): Promise<Work> {

@@ -4,7 +4,9 @@ import { BUILD_VERSION } from '../../../src/main/version.ts';
 import { FACTS } from '../../../src/shared/model/nodes/facts.ts';
 import { edgeRequest } from '../../../src/shared/model/routes/edge-backends.ts';
 import type { AssignmentsMessage } from '../../../src/shared/wire/gen/dispatcher.ts';
+import { Node } from '../../../src/shared/wire/gen/objects.ts';
 import { SERVICES } from '../../../src/shared/wire/gen/services.ts';
+import { NodeSpecMembership } from '../../../src/shared/wire/gen/specs.ts';
 import { TaskState } from '../../../src/shared/wire/gen/types.ts';
 import type { Codec, Init } from '../../../src/shared/wire/runtime.ts';
 import type { World } from '../world.ts';
@@ -27,6 +29,12 @@ export class Worker {
     this.#address = `198.18.${number >> 7}.${1 + (number % 128)}`;
     this.#world = world;
     this.#manager = manager;
+  }
+
+  async join(): Promise<void> {
+    const node = Node.create({ id: this.id, spec: { membership: NodeSpecMembership.ACCEPTED } });
+    await this.#manager.stage.store.update((tx) => tx.nodes.create(node));
+    this.connect();
   }
 
   connect(): void {

@@ -6,7 +6,7 @@ import { WeakCache } from '../../../shared/kit/weak-cache.ts';
 import { Extension, Resource } from '../../../shared/wire/gen/objects.ts';
 import type { Codec } from '../../../shared/wire/runtime.ts';
 import { type Change, StoreError, type Transaction } from './transaction.ts';
-import type { View } from './view.ts';
+import type { IndexNames, View } from './view.ts';
 
 const PREFIX = 'com.skein.';
 
@@ -45,7 +45,12 @@ export class RecordKind<T> {
   }
 
   all(view: View): Stored<T>[] {
-    return view.resources.find('kind', this.#kind).map((resource) => this.#decode(resource));
+    return this.indexed(view, 'kind', this.#kind);
+  }
+
+  /** The records of this kind that have the key in an index of the store. */
+  indexed(view: View, index: IndexNames['resource'], key: string): Stored<T>[] {
+    return view.resources.find(index, key).map((resource) => this.#decode(resource));
   }
 
   /** The records of this kind among resources that a client has listed. */

@@ -27,7 +27,7 @@ const { COMPLETED, ROLLBACK_COMPLETED } = UpdateStatusUpdateState;
 
 /** Sorted by name. */
 export const servicesOf = (view: View, stack: string): Service[] =>
-  ofStack(stack, [...view.services.all()])
+  ofStack(stack, view.services.find('stack', stack))
     .filter(({ spec }) => !isRun(spec.annotations))
     .toSorted((a, b) => (a.spec.annotations.name < b.spec.annotations.name ? -1 : 1));
 

@@ -25,8 +25,13 @@ import { volumeNameOf } from '../../../shared/model/data/volume-names.ts';
 import { isSticky, localVolumesOf } from '../../../shared/model/data/volumes.ts';
 import { anonymousRecordsOf, mountOfEntry } from './node-data/anonymous-records.ts';
 import { isPreview } from '../previews/stored.ts';
+import { ACTIVE_VOLUME } from '../../../shared/model/data/volume-index.ts';
 
 export const volumeRecords = new RecordKind('volume', VolumeRecord, ({ name }) => name);
+
+/** The records that are moved, copied, leased or restored. */
+export const activeVolumes = (view: View): Stored<VolumeRecord>[] =>
+  volumeRecords.indexed(view, 'volume', ACTIVE_VOLUME);
 
 /** The user's settings for volumes, with at most one record for each name. */
 export const volumePolicies = new RecordKind('volume-policy', VolumePolicy, ({ name }) => name);

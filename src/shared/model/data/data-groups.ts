@@ -50,6 +50,10 @@ export const mayBeLinked = (spec: ServiceSpec): boolean =>
 export const groupNameOf = ({ annotations }: ServiceSpec): string | undefined =>
   annotations.labels[GROUP_LABEL];
 
+/** Its key in the store's index. */
+export const groupKeyOf = (stack: string | undefined, spec: ServiceSpec): string =>
+  `${stack ?? ''} ${groupNameOf(spec) ?? ''}`;
+
 /** The nodes on which the whole group could run. None if it has no group, or if constraints keep the group apart. */
 export function nodesOfGroup(spec: ServiceSpec, nodes: Iterable<Node>): readonly Node[] {
   if (groupNameOf(spec) === undefined) return [];

@@ -11,6 +11,8 @@ import { homesOf } from './data-pin.ts';
 import { canFollow, hostPinOf, joinPinOf, placedTasksOf } from './host-pin.ts';
 import { readersLeftBy } from './left-readers.ts';
 import { CAUSE_WORDS } from '../../../../shared/model/tasks/task-cause.ts';
+import { groupMembersOf } from '../../../workloads/volumes/host-groups.ts';
+import { onlyAddsAddresses } from '../allocation/address-changes.ts';
 
 const VERDICT = {
   state: TaskState.REJECTED,
@@ -31,6 +33,11 @@ function leftBehind(view: View, serviceId: string): readonly string[] {
   );
 }
 
+const groupsOf = (view: View, serviceIds: Iterable<string>): readonly string[] =>
+  [...serviceIds]
+    .flatMap((id) => view.services.get(id) ?? [])
+    .flatMap((service) => groupMembersOf(view, service).map(({ id }) => id));
+
 export function followGroups({ store, env }: Leading): Controller {
   const members = new Set<string>();
   /** The services of all groups, any of which may be a new writer. */
@@ -41,7 +48,8 @@ export function followGroups({ store, env }: Leading): Controller {
       return grouped.size === 0;
     },
     onChanges(changes, enqueue) {
-      let isConcerned = false;
+      const concerned = new Set<string>();
+      let concernsAll = false;
       for (const change of changes) {
         if (change.kind === 'service') {
           const { id, spec } = change.object;
@@ -53,12 +61,15 @@ export function followGroups({ store, env }: Leading): Controller {
           const { serviceId, state } = change.object;
           if (state >= TaskState.ASSIGNED && state < TaskState.RUNNING) enqueue(serviceId);
         }
-        isConcerned ||=
-          change.kind === 'task'
-            ? members.has(change.object.serviceId)
-            : ['service', 'node', 'resource'].includes(change.kind);
+        if (members.size === 0 || onlyAddsAddresses(change)) continue;
+        if (change.kind === 'task') {
+          if (members.has(change.object.serviceId)) concerned.add(change.object.serviceId);
+        } else if (change.kind === 'service' && change.action === 'create')
+          concerned.add(change.object.id);
+        else concernsAll ||= ['service', 'node', 'resource'].includes(change.kind);
       }
-      if (isConcerned) for (const id of members) enqueue(id);
+      const ids = concernsAll ? members : store.view((view) => groupsOf(view, concerned));
+      for (const id of ids) if (members.has(id)) enqueue(id);
     },
     *reconcile(serviceId) {
       const ids = store.head((view) => [

@@ -32,8 +32,9 @@ export function readersLeftBy(view: View, serviceId: string): readonly string[] 
   if (writer === undefined || isRun(writer.spec.annotations)) return [];
   const names = [...firstWrites(view, writer)];
   if (names.length === 0) return [];
-  const readers = [...view.services.all()]
-    .filter((each) => stackOf(each) === stackOf(writer) && losesNothingElsewhere(view, each))
+  const readers = view.services
+    .find('stack', stackOf(writer) ?? '')
+    .filter((each) => losesNothingElsewhere(view, each))
     .map(({ spec }) => spec)
     .filter(
       (spec) => !keepsReplicasApart(spec) && !declaredSpecData(spec).some((use) => use.writes),

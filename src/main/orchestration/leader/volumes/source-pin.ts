@@ -33,6 +33,7 @@ import { mountsRecordOf, updateMountsRecord } from '../../../workloads/volumes/n
 import { dataPinOf } from './data-pin.ts';
 import { hasStarted } from './evidence.ts';
 import { nowhere, type Pin } from './pin.ts';
+import { groupMembersOf } from '../../../workloads/volumes/host-groups.ts';
 
 /** Beyond this many nodes, only those that create a source are recorded. */
 const USES_MAX = 16;
@@ -50,7 +51,7 @@ function surveyed(
   if (owner === undefined || !locatesSources(owner.spec)) return undefined;
   const task = claimantOf(row);
   const tiedTo = dataPinOf(view, task).homes;
-  const sources = sourcesOf(view, { owner, task, tiedTo }, view.services.all());
+  const sources = sourcesOf(view, { owner, task, tiedTo }, groupMembersOf(view, owner));
   if (sources.length === 0) return undefined;
   const paths = pathsOf(sources);
   const findings = new Map(

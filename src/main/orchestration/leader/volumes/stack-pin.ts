@@ -41,8 +41,8 @@ export function withStackVolumes(view: View, row: TaskRow, pin: Pin, canTake: Ca
   const name = service && copiedVolumeOf(view, service);
   if (service === undefined || name === undefined) return pin;
   if ((pin.preferred ?? homesOf(view, claimantOf(row))) !== undefined) return pin;
-  const writers = [...view.services.all()]
-    .filter((each) => stackOf(each) === stackOf(service))
+  const writers = view.services
+    .find('stack', stackOf(service) ?? '')
     .filter((each) => stackCopiedVolumesOf(view, each).length > 0);
   const homes = new Map(writers.map((each) => [each, homesOf(view, claimantOfSlot(each, 1))]));
   const writersOn = ({ id }: Node): Service[] =>

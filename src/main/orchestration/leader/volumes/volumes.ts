@@ -28,6 +28,7 @@ import { hasPrepared } from './evidence.ts';
 import { confirmForWriter, type Edit, enlist, nextEdit } from './observe.ts';
 import { anonymousRecords } from '../../../workloads/volumes/node-data/anonymous-records.ts';
 import { volumeMountsOf } from '../../../workloads/volumes/node-data/kept-volumes.ts';
+import { possibleUsersOf } from './concerned.ts';
 
 /** Precedes the id of a tentative record in a key. Any other key is the id of a service. */
 const TENTATIVE = 'tentative ';
@@ -113,7 +114,10 @@ export class Volumes implements Controller {
         this.#tentative.set(value.name, ids.add(id));
         enqueue(TENTATIVE + id);
       } else if (ids.delete(id) && ids.size === 0) this.#tentative.delete(value.name);
-      if (change.action === 'create') for (const each of this.#grouped) enqueue(each);
+      if (change.action === 'create' && this.#grouped.size > 0) {
+        for (const each of this.#leading.store.view((view) => possibleUsersOf(view, value)))
+          if (this.#grouped.has(each.id)) enqueue(each.id);
+      }
     }
     if (volumePolicies.of(change) === undefined) return;
     for (const id of this.#services.keys()) {

@@ -30,9 +30,12 @@ import { writesSharableData } from '../../../../shared/model/data/data.ts';
 import type { VolumeInventory } from '../../../workloads/volumes/inventory.ts';
 import { containerLabelsOf, joinsOf } from '../../../../shared/model/tasks/host-access.ts';
 import { claimSources } from './source-pin.ts';
-import type { Node } from '../../../../shared/wire/gen/objects.ts';
+import type { Node, Service } from '../../../../shared/wire/gen/objects.ts';
 import { anonymousRecords } from '../../../workloads/volumes/node-data/anonymous-records.ts';
 import { keptAddressesOf } from '../../../workloads/volumes/node-data/kept-addresses.ts';
+import { stackOf } from '../../../../shared/stack/labels.ts';
+import { stacksConcerned } from './concerned.ts';
+import { onlyAddsAddresses } from '../allocation/address-changes.ts';
 
 type Model = Pick<TaskRow, 'serviceId' | 'shared'>;
 
@@ -149,7 +152,7 @@ export class WaitingTasks {
     let hasTasks = false;
     for (const change of changes === 'all' ? [] : changes) {
       if (change.kind === 'task') hasTasks = true;
-      if (change.kind === 'node') hasNodes = true;
+      if (change.kind === 'node' && !onlyAddsAddresses(change)) hasNodes = true;
       if (change.kind === 'service') services.add(change.object.id);
       if ((bindRecords.of(change) ?? serviceMountsRecords.of(change)) !== undefined)
         hasBindRecords = true;
@@ -164,14 +167,18 @@ export class WaitingTasks {
       return;
     this.#store.view((view) => {
       const hasRecord = (name: string): boolean => volumeRecords.find(view, name).length > 0;
+      const stacks = changes === 'all' ? changes : stacksConcerned(view, changes);
+      const isGroupConcerned = (service: Service | undefined): boolean =>
+        service !== undefined &&
+        groupNameOf(service.spec) !== undefined &&
+        (stacks === 'all' || stacks.has(stackOf(service)));
       for (const [id, waiting] of this.#tasks) {
         if (isOfTasks && !waiting.followsTasks) continue;
-        const spec = view.services.get(waiting.serviceId)?.spec;
         const isConcerned =
           changes === 'all' ||
           waiting.followsTasks ||
           (hasNodes && waiting.pin.homes !== undefined) ||
-          (spec !== undefined && groupNameOf(spec) !== undefined) ||
+          isGroupConcerned(view.services.get(waiting.serviceId)) ||
           (hasNodes && waiting.names.some(hasRecord)) ||
           (waiting.hasBinds && (hasNodes || hasBindRecords || services.size > 0)) ||
           services.has(waiting.serviceId) ||

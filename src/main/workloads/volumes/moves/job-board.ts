@@ -5,6 +5,7 @@
 import { deepEqual } from '../../../../shared/kit/deep-equal.ts';
 import type { Env } from '../../../../shared/kit/env.ts';
 import { REPORTED_VOLUMES_MAX } from '../../../../shared/lanes/volumes.ts';
+import { homeKey } from '../../../../shared/model/data/volume-index.ts';
 import { mayHaveVolumes } from '../../../../shared/model/data/volumes.ts';
 import { Code, RpcError } from '../../../../shared/rpc/errors.ts';
 import {
@@ -16,7 +17,6 @@ import {
   VolumeJobStatus,
   VolumeJobStatusState,
 } from '../../../../shared/wire/gen/volume_jobs.ts';
-import type { VolumeRecord } from '../../../../shared/wire/gen/volume_records.ts';
 import { Feed } from '../../../cluster/link/feed.ts';
 import { implement, type Implementation, type Sink } from '../../../cluster/rpc/service.ts';
 import { IGNORE_TASKS } from '../../../cluster/store/interest.ts';
@@ -75,18 +75,22 @@ type Report = {
 /** What the store asks of the nodes, by node ID. */
 type Orders = {
   readonly jobs: ReadonlyMap<string, readonly NodeJob[]>;
-  readonly homes: ReadonlyMap<string, readonly VolumeRecord[]>;
   readonly leases: ReadonlyMap<string, readonly string[]>;
   /** The nodes that have any of these. */
   readonly nodeIds: readonly string[];
 };
 
 function ordersIn(view: View, secrets: JobSecrets): Orders {
-  const records = volumeRecords.all(view).map(({ value }) => value);
   const jobs = Map.groupBy(listJobs(view, secrets), ({ nodeId }) => nodeId);
-  const homes = Map.groupBy(records, ({ home }) => home?.nodeId ?? '');
   const leases = leaseVersions(view);
-  return { jobs, homes, leases, nodeIds: [...jobs.keys(), ...homes.keys(), ...leases.keys()] };
+  return { jobs, leases, nodeIds: [...jobs.keys(), ...leases.keys()] };
+}
+
+/** The node that measures the volume, and the one that did before the change. */
+function homesIn(change: Change): readonly string[] {
+  if (change.kind !== 'resource') return [];
+  const versions = change.action === 'update' ? [change.old, change.object] : [change.object];
+  return volumeRecords.among(versions).flatMap(({ home }) => home?.nodeId ?? []);
 }
 
 const affectsJobs = (change: Change): boolean =>
@@ -195,14 +199,15 @@ export class JobBoard implements JobReports {
       this.#reports.delete(object.id);
       this.#silentSinceMs.delete(object.id);
     }
-    if (changes.some(affectsJobs)) this.#renewOrders();
+    if (changes.some(affectsJobs)) this.#renewOrders(changes);
   }
 
   /** Any Compose service may affect a job, but most nodes of a large cluster have none and need no wake. */
-  #renewOrders(): void {
+  #renewOrders(changes: readonly Change[]): void {
     const before = this.#orders;
     this.#orders = undefined;
     try {
+      for (const nodeId of changes.flatMap(homesIn)) this.#feed.wake(nodeId);
       for (const orders of [before, this.#currentOrders()])
         for (const nodeId of orders?.nodeIds ?? []) this.#feed.wake(nodeId);
     } catch {
@@ -256,8 +261,10 @@ export class JobBoard implements JobReports {
         const jobs = this.#jobsOf(nodeId).flatMap(({ job, error }) =>
           error === undefined ? [job] : [],
         );
-        const { homes, leases } = this.#currentOrders();
-        const names = (homes.get(nodeId) ?? []).map(({ name }) => name);
+        const { leases } = this.#currentOrders();
+        const names = this.#options.store
+          .view((view) => volumeRecords.indexed(view, 'volume', homeKey(nodeId)))
+          .map(({ value }) => value.name);
         const list = {
           jobs,
           measure: names.toSorted().slice(0, REPORTED_VOLUMES_MAX),

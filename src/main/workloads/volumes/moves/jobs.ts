@@ -28,7 +28,7 @@ import type { Stored } from '../../../cluster/store/record-kind.ts';
 import type { View } from '../../../cluster/store/view.ts';
 import { backupStates } from '../backup-state.ts';
 import { isSameMachine } from '../machines.ts';
-import { settingsOf, volumeDiscards, volumeRecords } from '../stored.ts';
+import { activeVolumes, settingsOf, volumeDiscards, volumeRecords } from '../stored.ts';
 import { historyOf, stampOf } from './copy-history.ts';
 import { byId, failoverGroupOf, partsOf, slotsOfAll, type Volume } from './groups.ts';
 import { checkOn, currentChecks, samplesOf, tasksToCheck } from './start-checks.ts';
@@ -78,7 +78,7 @@ export const isTaken = (view: View, nodeId: string, name: string): boolean =>
     .some(({ value }) => isSameMachine(view, nodeId, value.home?.nodeId ?? ''));
 
 export function listJobs(view: View, secrets: JobSecrets): readonly NodeJob[] {
-  const volumes = volumeRecords.all(view).toSorted(byId);
+  const volumes = activeVolumes(view).toSorted(byId);
   const operated = volumes.flatMap(({ id, value }) => (isOperated(value) ? [{ id, value }] : []));
   const copied = volumes.filter(({ value }) => value.copyRun?.epoch === value.epoch);
   return [
@@ -269,7 +269,7 @@ const comingTasks = (view: View, volumes: readonly Volume[]): readonly Task[] =>
 
 /** The tasks whose images this node pulls in advance, as the target of a move or as a standby. */
 export const tasksMovingTo = (view: View, nodeId: string): readonly Task[] =>
-  volumeRecords.all(view).flatMap((volume) => {
+  activeVolumes(view).flatMap((volume) => {
     const { operation, startChecks } = volume.value;
     const isTarget = operation?.kind === MOVE && operation.target?.nodeId === nodeId;
     return [
@@ -325,7 +325,7 @@ function discardJob(stored: Stored<VolumeDiscard>): NodeJob {
 /** By node: texts that change whenever the node should call `SyncLeases` at once. */
 export function leaseVersions(view: View): ReadonlyMap<string, readonly string[]> {
   const versions = new Map<string, string[]>();
-  for (const lease of volumeRecords.all(view).flatMap(({ value }) => leaseOf(value) ?? [])) {
+  for (const lease of activeVolumes(view).flatMap(({ value }) => leaseOf(value) ?? [])) {
     for (const nodeId of [lease.homeId, ...lease.standbys.map((each) => each.nodeId)])
       versions.getOrInsert(nodeId, []).push(lease.id + lease.takeoverId);
   }

@@ -13,7 +13,7 @@ import {
   type VolumeRecord,
 } from '../../../../shared/wire/gen/volume_records.ts';
 import type { TaskRow, View } from '../../../cluster/store/view.ts';
-import { volumeRecords } from '../stored.ts';
+import { activeVolumes, volumeRecords } from '../stored.ts';
 import type { Volume } from './groups.ts';
 
 /** The stack that uses the volume, or else the one that has declared it. Empty if there is none. */
@@ -36,9 +36,9 @@ const restored = new WeakMap<object, readonly Volume[]>();
 /** The volumes that halt a stack or were ever restored. Every slot of a stack asks, and there are seldom any. */
 export const restoredVolumes = (view: View): readonly Volume[] =>
   restored.getOrInsertComputed(view.resources.edition, () =>
-    volumeRecords
-      .all(view)
-      .filter(({ value }) => haltedStackOf(value) !== '' || value.rewinds.length > 0),
+    activeVolumes(view).filter(
+      ({ value }) => haltedStackOf(value) !== '' || value.rewinds.length > 0,
+    ),
   );
 
 /** The volume that keeps the service's stack stopped, preferably one that is stuck. */
@@ -56,7 +56,7 @@ export const stopsWithStack = (row: TaskRow): boolean =>
     row.shared().spec.restart?.condition !== RestartPolicyRestartCondition.NONE);
 
 const servicesOfStack = (view: View, stack: string): readonly Service[] =>
-  stack === '' ? [] : [...view.services.all()].filter((service) => stackOf(service) === stack);
+  stack === '' ? [] : view.services.find('stack', stack);
 
 /** The tasks that must have ended before the stack's data is replaced. */
 export const haltedTasksOf = (view: View, stack: string): readonly TaskRow[] =>
