@@ -43,7 +43,7 @@ const PLACEMENT: Exception = {
   names: /^workers\/placement\//,
 };
 const ATTACHMENTS: Exception = {
-  why: 'a node is stored and sent whole for each network that it joins',
+  why: 'a node is stored whole for each network that it joins',
   phases: ['creation'],
 };
 const FEEDS: Exception = {
@@ -131,6 +131,6 @@ test('listings judge each node, and not the node of each task', async () => {
 
 test('the check finds the quadratic work of a stated exception', async () => {
   const found = [...excesses(await livesOf(FEW_NODES), [])].join('\n');
-  assert.match(found, /^creation: \S+\/Session bytes /m);
-  assert.match(found, /^creation: shared\/kit\/deep-equal\.ts deepEqual /m);
+  assert.match(found, /^networks: \S+ networkConflictProblems /m);
+  assert.match(found, /^creation: main\/network\/mesh\/core\/attachments\.ts /m);
 });
