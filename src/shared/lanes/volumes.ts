@@ -14,6 +14,8 @@ export type NodeVolume = {
   readonly key?: string;
   /** The stack that created it; empty if none did. */
   readonly stack: string;
+  /** Present if a deploy has copied data of Docker Compose into it. */
+  readonly composeStartedMs?: number;
   /** From its marker; empty and 0 without one. */
   readonly recordId: string;
   readonly epoch: number;

@@ -16,6 +16,8 @@ export type VolumeHolder = {
   readonly isPooled?: true;
   /** Absent if it has files, or has not been measured. */
   readonly isEmpty?: true;
+  /** Present if a deploy has copied data of Docker Compose into it. */
+  readonly composeStartedMs?: number;
 };
 
 export type VolumeInventory = {
@@ -23,7 +25,8 @@ export type VolumeInventory = {
   readonly holders: (name: string) => readonly VolumeHolder[];
   /** Whether the node has reported its volumes to this leader. Absent if all have. */
   readonly hasReported?: (nodeId: string) => boolean;
-  /** The containers with data that are not tasks, by node ID. */
+  readonly namesOfStack?: (stack: string) => readonly string[];
+  /** The containers that are not tasks, and that have data or belong to Docker Compose, by node ID. */
   readonly containers?: ReadonlyMap<string, readonly ForeignContainer[]>;
   /** Sets the one function that is called when `containers` has changed, or a node has reported for the first time. */
   readonly watchContainers?: (changed: () => void) => void;

@@ -106,12 +106,13 @@ export class NodeVolumes implements VolumeInventory {
   readonly holders = (name: string): readonly VolumeHolder[] =>
     [...this.named(name)]
       .filter(([nodeId]) => !this.#store.head((view) => hasRemovedData(view, nodeId, name)))
-      .map(([nodeId, { isLocal, key, isPooled, size }]) => ({
+      .map(([nodeId, { isLocal, key, isPooled, size, composeStartedMs }]) => ({
         nodeId,
         isLocal,
         ...(!isLocal && key !== '' && { key }),
         ...(isPooled && { isPooled }),
         ...(size?.bytes === 0 && { isEmpty: true }),
+        ...(composeStartedMs > 0 && { composeStartedMs }),
       }));
 
   /** The volumes of this name, by node ID. */

@@ -9,6 +9,7 @@ import { type Applied, apply as applySteps, requireAccepted } from './apply/appl
 import { requireApproved } from './apply/approval.ts';
 import { type DriverOptions, ReleaseDriver } from './driver.ts';
 import { type LockOptions, type StackLock, withStackLock } from './apply/lock.ts';
+import { withComposeImages } from './move-in/images.ts';
 import { planDeploy } from './plan/plan.ts';
 import type { Released, ReleaseOptions } from './apply/record.ts';
 import { resuming } from './apply/resume.ts';
@@ -58,7 +59,10 @@ export function deployStack(
     for (const warning of warnings) onNote?.(warningText(warning));
   };
   return withStackLock(cluster, { ...settings, stack, action: 'deploy' }, async (lock) => {
-    const pin = () => withNewestImages(cluster, written, (text) => onNote?.(text.trim()));
+    const pin = async () => {
+      const services = await withComposeImages(cluster, stack, written.services);
+      return withNewestImages(cluster, { ...written, services }, (text) => onNote?.(text.trim()));
+    };
     const desired = await resuming(cluster, pin, lock);
     const replan = () => planDeploy(cluster, desired, { prune, atomic });
     const plan = await resuming(cluster, replan, lock);

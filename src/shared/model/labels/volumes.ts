@@ -14,6 +14,10 @@ export const VOLUMES = {
   restarts: label('com.skein.restarts', ['container'], {
     meaning: 'The earlier tasks of its slot, whose files outside their mounts this one takes over',
   }),
+  fromCompose: label('com.skein.from-compose', ['Docker volume'], {
+    meaning:
+      "A deploy has copied data of Docker Compose into it. The project's containers had last started at this time, in milliseconds",
+  }),
   dataOf: label('com.skein.data-of', ['Docker volume'], {
     meaning: 'It holds a copy of the named volume, or data that was set aside',
   }),

@@ -12,6 +12,7 @@ import {
 } from '../runtime.ts';
 import { ServiceSpec } from './specs.ts';
 import { Duration } from './well-known.ts';
+import { ForeignContainer } from './volumes.ts';
 import { VolumeMode } from './volume_records.ts';
 
 export const TaskFate = {
@@ -374,6 +375,88 @@ export const PlannedChange: Codec<PlannedChange> = {
   },
 };
 
+export type MoveInStep = {
+  readonly containerId: string;
+  readonly volume: string;
+  readonly target: string;
+  readonly directory: string;
+  readonly refusal: string;
+};
+
+const KNOWN_MoveInStep: ReadonlySet<number> = new Set([1, 2, 3, 4, 5]);
+export const MoveInStep: Codec<MoveInStep> = {
+  name: 'skein.v1.MoveInStep',
+  create(init: Init<MoveInStep> = {}): MoveInStep {
+    return {
+      containerId: init.containerId ?? '',
+      volume: init.volume ?? '',
+      target: init.target ?? '',
+      directory: init.directory ?? '',
+      refusal: init.refusal ?? '',
+    };
+  },
+  encode: (message) => encodeWith(MoveInStep.write, message),
+  decode: (bytes) => decodeWith('skein.v1.MoveInStep', MoveInStep.read, bytes),
+  write(w: Writer, m: MoveInStep): void {
+    if (m.refusal !== '') {
+      w.string(m.refusal);
+      w.varint(42);
+    }
+    if (m.directory !== '') {
+      w.string(m.directory);
+      w.varint(34);
+    }
+    if (m.target !== '') {
+      w.string(m.target);
+      w.varint(26);
+    }
+    if (m.volume !== '') {
+      w.string(m.volume);
+      w.varint(18);
+    }
+    if (m.containerId !== '') {
+      w.string(m.containerId);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): MoveInStep {
+    let _containerId: string = '';
+    let _volume: string = '';
+    let _target: string = '';
+    let _directory: string = '';
+    let _refusal: string = '';
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _containerId = r.string();
+          break;
+        case 18:
+          _volume = r.string();
+          break;
+        case 26:
+          _target = r.string();
+          break;
+        case 34:
+          _directory = r.string();
+          break;
+        case 42:
+          _refusal = r.string();
+          break;
+        default:
+          r.skip(tag, KNOWN_MoveInStep);
+      }
+    }
+    return {
+      containerId: _containerId,
+      volume: _volume,
+      target: _target,
+      directory: _directory,
+      refusal: _refusal,
+    };
+  },
+};
+
 export type Consequence = {
   readonly code: string;
   readonly severity: string;
@@ -470,15 +553,17 @@ export const Consequence: Codec<Consequence> = {
 export type ListConsequencesResponse = {
   readonly consequences: readonly Consequence[];
   readonly hasDrainEffects: boolean;
+  readonly moveInSteps: readonly MoveInStep[];
 };
 
-const KNOWN_ListConsequencesResponse: ReadonlySet<number> = new Set([1, 2]);
+const KNOWN_ListConsequencesResponse: ReadonlySet<number> = new Set([1, 2, 3]);
 export const ListConsequencesResponse: Codec<ListConsequencesResponse> = {
   name: 'skein.v1.ListConsequencesResponse',
   create(init: Init<ListConsequencesResponse> = {}): ListConsequencesResponse {
     return {
       consequences: (init.consequences ?? []).map((v) => Consequence.create(v)),
       hasDrainEffects: init.hasDrainEffects ?? false,
+      moveInSteps: (init.moveInSteps ?? []).map((v) => MoveInStep.create(v)),
     };
   },
   encode: (message) => encodeWith(ListConsequencesResponse.write, message),
@@ -486,6 +571,12 @@ export const ListConsequencesResponse: Codec<ListConsequencesResponse> = {
     decodeWith('skein.v1.ListConsequencesResponse', ListConsequencesResponse.read, bytes),
   write(w: Writer, m: ListConsequencesResponse): void {
     let mark = 0;
+    for (let i = m.moveInSteps.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      MoveInStep.write(w, m.moveInSteps[i]!);
+      w.close(mark);
+      w.varint(26);
+    }
     if (m.hasDrainEffects !== false) {
       w.bool(m.hasDrainEffects);
       w.varint(16);
@@ -501,6 +592,7 @@ export const ListConsequencesResponse: Codec<ListConsequencesResponse> = {
     let inner = 0;
     const _consequences: Consequence[] = [];
     let _hasDrainEffects: boolean = false;
+    const _moveInSteps: MoveInStep[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -511,6 +603,10 @@ export const ListConsequencesResponse: Codec<ListConsequencesResponse> = {
         case 16:
           _hasDrainEffects = r.bool();
           break;
+        case 26:
+          _moveInSteps.push(MoveInStep.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
         default:
           r.skip(tag, KNOWN_ListConsequencesResponse);
       }
@@ -518,6 +614,7 @@ export const ListConsequencesResponse: Codec<ListConsequencesResponse> = {
     return {
       consequences: _consequences,
       hasDrainEffects: _hasDrainEffects,
+      moveInSteps: _moveInSteps,
     };
   },
 };
@@ -1267,6 +1364,164 @@ export const SentPreview: Codec<SentPreview> = {
     return {
       changes: _changes,
       failures: _failures,
+    };
+  },
+};
+
+export type GetComposeProjectRequest = {
+  readonly stack: string;
+};
+
+const KNOWN_GetComposeProjectRequest: ReadonlySet<number> = new Set([1]);
+export const GetComposeProjectRequest: Codec<GetComposeProjectRequest> = {
+  name: 'skein.v1.GetComposeProjectRequest',
+  create(init: Init<GetComposeProjectRequest> = {}): GetComposeProjectRequest {
+    return {
+      stack: init.stack ?? '',
+    };
+  },
+  encode: (message) => encodeWith(GetComposeProjectRequest.write, message),
+  decode: (bytes) =>
+    decodeWith('skein.v1.GetComposeProjectRequest', GetComposeProjectRequest.read, bytes),
+  write(w: Writer, m: GetComposeProjectRequest): void {
+    if (m.stack !== '') {
+      w.string(m.stack);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): GetComposeProjectRequest {
+    let _stack: string = '';
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _stack = r.string();
+          break;
+        default:
+          r.skip(tag, KNOWN_GetComposeProjectRequest);
+      }
+    }
+    return {
+      stack: _stack,
+    };
+  },
+};
+
+export type ProjectContainer = {
+  readonly nodeId: string;
+  readonly hostname: string;
+  readonly container: ForeignContainer | undefined;
+};
+
+const KNOWN_ProjectContainer: ReadonlySet<number> = new Set([1, 2, 3]);
+export const ProjectContainer: Codec<ProjectContainer> = {
+  name: 'skein.v1.ProjectContainer',
+  create(init: Init<ProjectContainer> = {}): ProjectContainer {
+    return {
+      nodeId: init.nodeId ?? '',
+      hostname: init.hostname ?? '',
+      container: init.container === undefined ? undefined : ForeignContainer.create(init.container),
+    };
+  },
+  encode: (message) => encodeWith(ProjectContainer.write, message),
+  decode: (bytes) => decodeWith('skein.v1.ProjectContainer', ProjectContainer.read, bytes),
+  write(w: Writer, m: ProjectContainer): void {
+    let mark = 0;
+    if (m.container !== undefined) {
+      mark = w.length;
+      ForeignContainer.write(w, m.container);
+      w.close(mark);
+      w.varint(26);
+    }
+    if (m.hostname !== '') {
+      w.string(m.hostname);
+      w.varint(18);
+    }
+    if (m.nodeId !== '') {
+      w.string(m.nodeId);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): ProjectContainer {
+    let inner = 0;
+    let _nodeId: string = '';
+    let _hostname: string = '';
+    let _container: ForeignContainer | undefined;
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _nodeId = r.string();
+          break;
+        case 18:
+          _hostname = r.string();
+          break;
+        case 26:
+          _container = ForeignContainer.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
+        default:
+          r.skip(tag, KNOWN_ProjectContainer);
+      }
+    }
+    return {
+      nodeId: _nodeId,
+      hostname: _hostname,
+      container: _container,
+    };
+  },
+};
+
+export type ComposeProject = {
+  readonly containers: readonly ProjectContainer[];
+  readonly copies: readonly string[];
+};
+
+const KNOWN_ComposeProject: ReadonlySet<number> = new Set([1, 2]);
+export const ComposeProject: Codec<ComposeProject> = {
+  name: 'skein.v1.ComposeProject',
+  create(init: Init<ComposeProject> = {}): ComposeProject {
+    return {
+      containers: (init.containers ?? []).map((v) => ProjectContainer.create(v)),
+      copies: [...(init.copies ?? [])],
+    };
+  },
+  encode: (message) => encodeWith(ComposeProject.write, message),
+  decode: (bytes) => decodeWith('skein.v1.ComposeProject', ComposeProject.read, bytes),
+  write(w: Writer, m: ComposeProject): void {
+    let mark = 0;
+    for (let i = m.copies.length - 1; i >= 0; i -= 1) {
+      w.string(m.copies[i]!);
+      w.varint(18);
+    }
+    for (let i = m.containers.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      ProjectContainer.write(w, m.containers[i]!);
+      w.close(mark);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): ComposeProject {
+    let inner = 0;
+    const _containers: ProjectContainer[] = [];
+    const _copies: string[] = [];
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _containers.push(ProjectContainer.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
+        case 18:
+          _copies.push(r.string());
+          break;
+        default:
+          r.skip(tag, KNOWN_ComposeProject);
+      }
+    }
+    return {
+      containers: _containers,
+      copies: _copies,
     };
   },
 };

@@ -2046,6 +2046,13 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['moved_volume_id', 'movedVolumeId', 5, 'string', 'optional'],
     ['stack', 'stack', 6, 'string', 'optional'],
   ],
+  'skein.v1.MoveInStep': [
+    ['container_id', 'containerId', 1, 'string', 'optional'],
+    ['volume', 'volume', 2, 'string', 'optional'],
+    ['target', 'target', 3, 'string', 'optional'],
+    ['directory', 'directory', 4, 'string', 'optional'],
+    ['refusal', 'refusal', 5, 'string', 'optional'],
+  ],
   'skein.v1.Consequence': [
     ['code', 'code', 1, 'string', 'optional'],
     ['severity', 'severity', 2, 'string', 'optional'],
@@ -2057,6 +2064,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
   'skein.v1.ListConsequencesResponse': [
     ['consequences', 'consequences', 1, 'skein.v1.Consequence', 'repeated'],
     ['has_drain_effects', 'hasDrainEffects', 2, 'bool', 'optional'],
+    ['move_in_steps', 'moveInSteps', 3, 'skein.v1.MoveInStep', 'repeated'],
   ],
   'skein.v1.GetDrainEffectsRequest': [
     ['node_id', 'nodeId', 1, 'string', 'optional'],
@@ -2114,6 +2122,16 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
   'skein.v1.SentPreview': [
     ['changes', 'changes', 1, 'skein.v1.SentChanges', 'repeated'],
     ['failures', 'failures', 2, 'string', 'repeated'],
+  ],
+  'skein.v1.GetComposeProjectRequest': [['stack', 'stack', 1, 'string', 'optional']],
+  'skein.v1.ProjectContainer': [
+    ['node_id', 'nodeId', 1, 'string', 'optional'],
+    ['hostname', 'hostname', 2, 'string', 'optional'],
+    ['container', 'container', 3, 'skein.v1.ForeignContainer', 'optional'],
+  ],
+  'skein.v1.ComposeProject': [
+    ['containers', 'containers', 1, 'skein.v1.ProjectContainer', 'repeated'],
+    ['copies', 'copies', 2, 'string', 'repeated'],
   ],
   'skein.v1.GetListenerRequest': [],
   'skein.v1.GetListenerResponse': [
@@ -4735,6 +4753,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['size', 'size', 5, 'skein.v1.VolumeSize', 'optional'],
     ['stack', 'stack', 6, 'string', 'optional'],
     ['key', 'key', 7, 'string', 'optional'],
+    ['compose_started_ms', 'composeStartedMs', 8, 'uint64', 'optional'],
     ['is_pooled', 'isPooled', 50, 'bool', 'optional'],
   ],
   'skein.v1.ForeignMount': [
@@ -4744,12 +4763,32 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['target', 'target', 4, 'string', 'optional'],
     ['task_id', 'taskId', 5, 'string', 'optional'],
   ],
+  'skein.v1.ComposePort': [
+    ['address', 'address', 1, 'string', 'optional'],
+    ['port', 'port', 2, 'uint32', 'optional'],
+    ['protocol', 'protocol', 3, 'string', 'optional'],
+  ],
+  'skein.v1.ComposeNetwork': [
+    ['id', 'id', 1, 'string', 'optional'],
+    ['name', 'name', 2, 'string', 'optional'],
+    ['subnets', 'subnets', 3, 'string', 'repeated'],
+  ],
+  'skein.v1.ComposeDetails': [
+    ['id', 'id', 1, 'string', 'optional'],
+    ['image', 'image', 2, 'string', 'optional'],
+    ['digest', 'digest', 3, 'string', 'optional'],
+    ['started_ms', 'startedMs', 4, 'uint64', 'optional'],
+    ['is_one_off', 'isOneOff', 5, 'bool', 'optional'],
+    ['ports', 'ports', 6, 'skein.v1.ComposePort', 'repeated'],
+    ['networks', 'networks', 7, 'skein.v1.ComposeNetwork', 'repeated'],
+  ],
   'skein.v1.ForeignContainer': [
     ['name', 'name', 1, 'string', 'optional'],
     ['project', 'project', 2, 'string', 'optional'],
     ['service', 'service', 3, 'string', 'optional'],
     ['is_running', 'isRunning', 4, 'bool', 'optional'],
     ['mounts', 'mounts', 5, 'skein.v1.ForeignMount', 'repeated'],
+    ['compose', 'compose', 6, 'skein.v1.ComposeDetails', 'optional'],
   ],
   'skein.v1.ReportVolumesRequest': [
     ['volumes', 'volumes', 1, 'skein.v1.ReportedVolume', 'repeated'],

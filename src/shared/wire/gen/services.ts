@@ -216,7 +216,9 @@ import {
   RemoveCompanionResponse,
 } from './companions.ts';
 import {
+  ComposeProject,
   DrainEffects,
+  GetComposeProjectRequest,
   GetDrainEffectsRequest,
   ListConsequencesResponse,
   ListSentArchivesRequest,
@@ -1561,6 +1563,15 @@ export const SERVICES = {
       responseStream: false,
       roles: ['swarm-manager'],
       access: 'viewer',
+    },
+    GetComposeProject: {
+      path: '/skein.v1.Consequences/GetComposeProject',
+      request: GetComposeProjectRequest,
+      response: ComposeProject,
+      requestStream: false,
+      responseStream: false,
+      roles: ['swarm-manager'],
+      access: 'deployer',
     },
     ListSentArchives: {
       path: '/skein.v1.Consequences/ListSentArchives',

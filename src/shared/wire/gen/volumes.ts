@@ -2793,10 +2793,11 @@ export type ReportedVolume = {
   readonly size: VolumeSize | undefined;
   readonly stack: string;
   readonly key: string;
+  readonly composeStartedMs: number;
   readonly isPooled: boolean;
 };
 
-const KNOWN_ReportedVolume: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 50]);
+const KNOWN_ReportedVolume: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8, 50]);
 export const ReportedVolume: Codec<ReportedVolume> = {
   name: 'skein.v1.ReportedVolume',
   create(init: Init<ReportedVolume> = {}): ReportedVolume {
@@ -2808,6 +2809,7 @@ export const ReportedVolume: Codec<ReportedVolume> = {
       size: init.size === undefined ? undefined : VolumeSize.create(init.size),
       stack: init.stack ?? '',
       key: init.key ?? '',
+      composeStartedMs: init.composeStartedMs ?? 0,
       isPooled: init.isPooled ?? false,
     };
   },
@@ -2818,6 +2820,10 @@ export const ReportedVolume: Codec<ReportedVolume> = {
     if (m.isPooled !== false) {
       w.bool(m.isPooled);
       w.varint(400);
+    }
+    if (m.composeStartedMs !== 0) {
+      w.varint(m.composeStartedMs);
+      w.varint(64);
     }
     if (m.key !== '') {
       w.string(m.key);
@@ -2859,6 +2865,7 @@ export const ReportedVolume: Codec<ReportedVolume> = {
     let _size: VolumeSize | undefined;
     let _stack: string = '';
     let _key: string = '';
+    let _composeStartedMs: number = 0;
     let _isPooled: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
@@ -2885,6 +2892,9 @@ export const ReportedVolume: Codec<ReportedVolume> = {
         case 58:
           _key = r.string();
           break;
+        case 64:
+          _composeStartedMs = r.varint();
+          break;
         case 400:
           _isPooled = r.bool();
           break;
@@ -2900,6 +2910,7 @@ export const ReportedVolume: Codec<ReportedVolume> = {
       size: _size,
       stack: _stack,
       key: _key,
+      composeStartedMs: _composeStartedMs,
       isPooled: _isPooled,
     };
   },
@@ -2987,15 +2998,248 @@ export const ForeignMount: Codec<ForeignMount> = {
   },
 };
 
+export type ComposePort = {
+  readonly address: string;
+  readonly port: number;
+  readonly protocol: string;
+};
+
+const KNOWN_ComposePort: ReadonlySet<number> = new Set([1, 2, 3]);
+export const ComposePort: Codec<ComposePort> = {
+  name: 'skein.v1.ComposePort',
+  create(init: Init<ComposePort> = {}): ComposePort {
+    return {
+      address: init.address ?? '',
+      port: init.port ?? 0,
+      protocol: init.protocol ?? '',
+    };
+  },
+  encode: (message) => encodeWith(ComposePort.write, message),
+  decode: (bytes) => decodeWith('skein.v1.ComposePort', ComposePort.read, bytes),
+  write(w: Writer, m: ComposePort): void {
+    if (m.protocol !== '') {
+      w.string(m.protocol);
+      w.varint(26);
+    }
+    if (m.port !== 0) {
+      w.varint(m.port);
+      w.varint(16);
+    }
+    if (m.address !== '') {
+      w.string(m.address);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): ComposePort {
+    let _address: string = '';
+    let _port: number = 0;
+    let _protocol: string = '';
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _address = r.string();
+          break;
+        case 16:
+          _port = r.uint32();
+          break;
+        case 26:
+          _protocol = r.string();
+          break;
+        default:
+          r.skip(tag, KNOWN_ComposePort);
+      }
+    }
+    return {
+      address: _address,
+      port: _port,
+      protocol: _protocol,
+    };
+  },
+};
+
+export type ComposeNetwork = {
+  readonly id: string;
+  readonly name: string;
+  readonly subnets: readonly string[];
+};
+
+const KNOWN_ComposeNetwork: ReadonlySet<number> = new Set([1, 2, 3]);
+export const ComposeNetwork: Codec<ComposeNetwork> = {
+  name: 'skein.v1.ComposeNetwork',
+  create(init: Init<ComposeNetwork> = {}): ComposeNetwork {
+    return {
+      id: init.id ?? '',
+      name: init.name ?? '',
+      subnets: [...(init.subnets ?? [])],
+    };
+  },
+  encode: (message) => encodeWith(ComposeNetwork.write, message),
+  decode: (bytes) => decodeWith('skein.v1.ComposeNetwork', ComposeNetwork.read, bytes),
+  write(w: Writer, m: ComposeNetwork): void {
+    for (let i = m.subnets.length - 1; i >= 0; i -= 1) {
+      w.string(m.subnets[i]!);
+      w.varint(26);
+    }
+    if (m.name !== '') {
+      w.string(m.name);
+      w.varint(18);
+    }
+    if (m.id !== '') {
+      w.string(m.id);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): ComposeNetwork {
+    let _id: string = '';
+    let _name: string = '';
+    const _subnets: string[] = [];
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _id = r.string();
+          break;
+        case 18:
+          _name = r.string();
+          break;
+        case 26:
+          _subnets.push(r.string());
+          break;
+        default:
+          r.skip(tag, KNOWN_ComposeNetwork);
+      }
+    }
+    return {
+      id: _id,
+      name: _name,
+      subnets: _subnets,
+    };
+  },
+};
+
+export type ComposeDetails = {
+  readonly id: string;
+  readonly image: string;
+  readonly digest: string;
+  readonly startedMs: number;
+  readonly isOneOff: boolean;
+  readonly ports: readonly ComposePort[];
+  readonly networks: readonly ComposeNetwork[];
+};
+
+const KNOWN_ComposeDetails: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7]);
+export const ComposeDetails: Codec<ComposeDetails> = {
+  name: 'skein.v1.ComposeDetails',
+  create(init: Init<ComposeDetails> = {}): ComposeDetails {
+    return {
+      id: init.id ?? '',
+      image: init.image ?? '',
+      digest: init.digest ?? '',
+      startedMs: init.startedMs ?? 0,
+      isOneOff: init.isOneOff ?? false,
+      ports: (init.ports ?? []).map((v) => ComposePort.create(v)),
+      networks: (init.networks ?? []).map((v) => ComposeNetwork.create(v)),
+    };
+  },
+  encode: (message) => encodeWith(ComposeDetails.write, message),
+  decode: (bytes) => decodeWith('skein.v1.ComposeDetails', ComposeDetails.read, bytes),
+  write(w: Writer, m: ComposeDetails): void {
+    let mark = 0;
+    for (let i = m.networks.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      ComposeNetwork.write(w, m.networks[i]!);
+      w.close(mark);
+      w.varint(58);
+    }
+    for (let i = m.ports.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      ComposePort.write(w, m.ports[i]!);
+      w.close(mark);
+      w.varint(50);
+    }
+    if (m.isOneOff !== false) {
+      w.bool(m.isOneOff);
+      w.varint(40);
+    }
+    if (m.startedMs !== 0) {
+      w.varint(m.startedMs);
+      w.varint(32);
+    }
+    if (m.digest !== '') {
+      w.string(m.digest);
+      w.varint(26);
+    }
+    if (m.image !== '') {
+      w.string(m.image);
+      w.varint(18);
+    }
+    if (m.id !== '') {
+      w.string(m.id);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): ComposeDetails {
+    let inner = 0;
+    let _id: string = '';
+    let _image: string = '';
+    let _digest: string = '';
+    let _startedMs: number = 0;
+    let _isOneOff: boolean = false;
+    const _ports: ComposePort[] = [];
+    const _networks: ComposeNetwork[] = [];
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _id = r.string();
+          break;
+        case 18:
+          _image = r.string();
+          break;
+        case 26:
+          _digest = r.string();
+          break;
+        case 32:
+          _startedMs = r.varint();
+          break;
+        case 40:
+          _isOneOff = r.bool();
+          break;
+        case 50:
+          _ports.push(ComposePort.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
+        case 58:
+          _networks.push(ComposeNetwork.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
+        default:
+          r.skip(tag, KNOWN_ComposeDetails);
+      }
+    }
+    return {
+      id: _id,
+      image: _image,
+      digest: _digest,
+      startedMs: _startedMs,
+      isOneOff: _isOneOff,
+      ports: _ports,
+      networks: _networks,
+    };
+  },
+};
+
 export type ForeignContainer = {
   readonly name: string;
   readonly project: string;
   readonly service: string;
   readonly isRunning: boolean;
   readonly mounts: readonly ForeignMount[];
+  readonly compose: ComposeDetails | undefined;
 };
 
-const KNOWN_ForeignContainer: ReadonlySet<number> = new Set([1, 2, 3, 4, 5]);
+const KNOWN_ForeignContainer: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6]);
 export const ForeignContainer: Codec<ForeignContainer> = {
   name: 'skein.v1.ForeignContainer',
   create(init: Init<ForeignContainer> = {}): ForeignContainer {
@@ -3005,12 +3249,19 @@ export const ForeignContainer: Codec<ForeignContainer> = {
       service: init.service ?? '',
       isRunning: init.isRunning ?? false,
       mounts: (init.mounts ?? []).map((v) => ForeignMount.create(v)),
+      compose: init.compose === undefined ? undefined : ComposeDetails.create(init.compose),
     };
   },
   encode: (message) => encodeWith(ForeignContainer.write, message),
   decode: (bytes) => decodeWith('skein.v1.ForeignContainer', ForeignContainer.read, bytes),
   write(w: Writer, m: ForeignContainer): void {
     let mark = 0;
+    if (m.compose !== undefined) {
+      mark = w.length;
+      ComposeDetails.write(w, m.compose);
+      w.close(mark);
+      w.varint(50);
+    }
     for (let i = m.mounts.length - 1; i >= 0; i -= 1) {
       mark = w.length;
       ForeignMount.write(w, m.mounts[i]!);
@@ -3041,6 +3292,7 @@ export const ForeignContainer: Codec<ForeignContainer> = {
     let _service: string = '';
     let _isRunning: boolean = false;
     const _mounts: ForeignMount[] = [];
+    let _compose: ComposeDetails | undefined;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -3060,6 +3312,10 @@ export const ForeignContainer: Codec<ForeignContainer> = {
           _mounts.push(ForeignMount.read(r, (inner = r.nested(end))));
           r.leave(inner);
           break;
+        case 50:
+          _compose = ComposeDetails.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
         default:
           r.skip(tag, KNOWN_ForeignContainer);
       }
@@ -3070,6 +3326,7 @@ export const ForeignContainer: Codec<ForeignContainer> = {
       service: _service,
       isRunning: _isRunning,
       mounts: _mounts,
+      compose: _compose,
     };
   },
 };

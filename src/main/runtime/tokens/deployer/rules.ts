@@ -159,6 +159,9 @@ function checkPlannedCall(path: string, request: Uint8Array, scope: StackScope):
 }
 
 export const DEPLOYER_RULES: ReadonlyMap<string, StackRule> = new Map([
+  rule(SERVICES.Consequences.GetComposeProject, {
+    request: ({ stack }, scope) => ({ stack: scope.only(stack) }),
+  }),
   rule(SERVICES.Consequences.ListSentArchives, {
     request: ({ stack }, scope) => ({ stack: scope.only(stack) }),
   }),

@@ -94,6 +94,7 @@ export class VolumeAgent {
     const volumes = all.slice(0, REPORTED_VOLUMES_MAX).map(({ bytes, ...volume }) => ({
       key: '',
       isPooled: false,
+      composeStartedMs: 0,
       ...volume,
       size: bytes < 0 ? undefined : { bytes },
     }));

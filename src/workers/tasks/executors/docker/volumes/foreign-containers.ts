@@ -11,13 +11,18 @@ import { MOUNT_REPORT_LIMITS, ANONYMOUS } from '../../../../../shared/model/data
 import { type InspectedVolume, localDataOf } from '../../../../../shared/model/data/pool.ts';
 import { Task } from '../../../../../shared/wire/gen/objects.ts';
 import { type Annotations, type Mount, MountType } from '../../../../../shared/wire/gen/types.ts';
-import type { ForeignContainer, ForeignMount } from '../../../../../shared/wire/gen/volumes.ts';
+import type {
+  ComposeDetails,
+  ForeignContainer,
+  ForeignMount,
+} from '../../../../../shared/wire/gen/volumes.ts';
 import type { Init } from '../../../../../shared/wire/runtime.ts';
 import type { ContainerMount } from '../../../../../shared/host/docker/written-volumes.ts';
+import { COMPOSE_LABELS } from '../../../../../shared/model/data/compose-copies.ts';
+import { composeDetailsOf } from './compose-details.ts';
 import { dataPathsOf } from './mount-facts.ts';
 
-const PROJECT_LABEL = 'com.docker.compose.project';
-const SERVICE_LABEL = 'com.docker.compose.service';
+const { project: PROJECT_LABEL, service: SERVICE_LABEL } = COMPOSE_LABELS;
 
 /** @param mounts without templates */
 export const usesOfMounts = (mounts: readonly Init<Mount>[]): readonly DataUse[] =>
@@ -69,6 +74,7 @@ async function describe(
   docker: Docker,
   listed: readonly Docker.ContainerInfo[],
   abortSignal: AbortSignal,
+  details?: ReadonlyMap<string, ComposeDetails>,
 ): Promise<ForeignContainer[]> {
   const foreign = listed
     .filter((each) => !isTask(each) && nameOf(each) !== COMPANION.name)
@@ -90,19 +96,24 @@ async function describe(
       .toSorted((a, b) => Number(a.target > b.target) - Number(a.target < b.target))
       .slice(0, targets);
     const { [PROJECT_LABEL]: project = '', [SERVICE_LABEL]: service = '' } = each.Labels;
-    if (mounts.length > 0)
-      containers.push({ name: nameOf(each), project, service, isRunning: runs(each), mounts });
+    const [name, compose] = [nameOf(each), details?.get(each.Id)];
+    if (mounts.length > 0 || compose !== undefined)
+      containers.push({ name, project, service, isRunning: runs(each), mounts, compose });
   }
   return containers;
 }
 
-/** The running ones, and the stopped ones of Compose. */
+/** The running ones with data, and all of Compose. If there are too many, those without data are left out first. */
 export async function listForeignContainers(
   docker: Docker,
   abortSignal: AbortSignal,
 ): Promise<readonly ForeignContainer[]> {
   const listed = await call(() => docker.listContainers({ all: true, abortSignal }));
-  return (await describe(docker, listed, abortSignal)).slice(0, REPORTED_CONTAINERS_MAX);
+  const ofCompose = listed.filter((each) => !isTask(each) && PROJECT_LABEL in each.Labels);
+  const details = await composeDetailsOf(docker, ofCompose, abortSignal);
+  return (await describe(docker, listed, abortSignal, details))
+    .toSorted((a, b) => Number(b.mounts.length > 0) - Number(a.mounts.length > 0))
+    .slice(0, REPORTED_CONTAINERS_MAX);
 }
 
 /** A container that is not a task, and is writing to some of this data right now. */

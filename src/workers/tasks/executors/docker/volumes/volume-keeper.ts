@@ -31,6 +31,7 @@ import {
   pooledDataPath,
 } from '../../../../../shared/model/data/pool.ts';
 import { eventOf } from '../events.ts';
+import { composeStartIn } from '../../../../../shared/model/data/compose-copies.ts';
 import { listForeignContainers, useOfVolume } from './foreign-containers.ts';
 import { previewArchive } from '../sent/preview.ts';
 import { ANONYMOUS } from '../../../../../shared/model/data/node-data.ts';
@@ -44,6 +45,7 @@ const REWATCH_MS = 2000;
 const IN_USE = { attempts: 60, pauseMs: 500 } as const;
 
 type Volume = {
+  readonly composeStartedMs: number;
   readonly name: string;
   readonly isLocal: boolean;
   readonly isPooled: boolean;
@@ -115,7 +117,7 @@ export class VolumeKeeper {
     if (!this.#isWatching) void this.#watch();
     const listed: NodeVolume[] = [];
     const volumes = (await this.#volumes()).slice(0, REPORTED_VOLUMES_MAX + 1);
-    for (const { name, isLocal, isPooled, key, stack, path, marker } of volumes) {
+    for (const { name, isLocal, isPooled, key, stack, path, marker, composeStartedMs } of volumes) {
       const isMeasured =
         withSizes && (marker !== undefined || ANONYMOUS.test(name) || (isLocal && stack !== ''));
       // A move or a failover creates an empty volume, and fills it a moment later.
@@ -129,6 +131,7 @@ export class VolumeKeeper {
         isLocal,
         ...(isPooled && { isPooled }),
         ...(key !== undefined && { key }),
+        ...(composeStartedMs > 0 && { composeStartedMs }),
         stack,
         recordId: marker?.record ?? '',
         epoch: marker?.epoch ?? 0,
@@ -144,7 +147,7 @@ export class VolumeKeeper {
     const { signal } = this.#closing;
     // A marker is written just before the mount.
     const filters = JSON.stringify({
-      type: ['volume', 'container'],
+      type: ['volume', 'container', 'network'],
       event: ['create', 'destroy', 'mount', 'start', 'die', 'stop', 'rename'],
     });
     const follow = async (): Promise<void> => {
@@ -161,8 +164,8 @@ export class VolumeKeeper {
             [404, 500],
             call(() => container.inspect({ abortSignal: this.#deadline() })),
           );
-          this.#events += 1;
         }
+        if (Type !== 'volume') this.#events += 1;
         this.#changed();
       }
     };
@@ -195,6 +198,7 @@ export class VolumeKeeper {
         isPooled: data?.poolRoot !== undefined,
         key: isLocal ? undefined : useOfVolume(name, found)?.key,
         stack,
+        composeStartedMs: composeStartIn(Labels ?? {}),
         path,
         marker: data && (await this.#markerOf(name, data)),
       });
