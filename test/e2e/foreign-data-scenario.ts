@@ -16,8 +16,9 @@ import { shellQuote } from '../../src/shared/kit/shell-quote.ts';
 import { TaskState } from '../../src/shared/wire/gen/types.ts';
 import { COMPOSE_DIRECTORY, hasCompose, NO_COMPOSE } from '../compose/docker-compose.ts';
 import type { DockerEngine } from '../support/dockerd.ts';
-import { longTest, RUNS_LONG } from '../support/long.ts';
+import { longTest } from '../support/long.ts';
 import { tryRun } from '../support/run.ts';
+import { skeinCommand } from '../support/skein-command.ts';
 import { until } from '../support/until.ts';
 import type { UseLab, WorkerLab } from '../support/worker-lab.ts';
 
@@ -52,11 +53,15 @@ const dataOf = (volume: string): string =>
 type Project = {
   readonly mounts: readonly unknown[];
   readonly volumes?: object;
+  readonly networks?: object;
   readonly keys?: object;
   readonly service?: string;
 };
 
-function fileOf(name: string, { mounts, volumes = {}, keys, service = 'db' }: Project): string {
+function fileOf(
+  name: string,
+  { mounts, volumes = {}, networks, keys, service = 'db' }: Project,
+): string {
   const db = {
     image: 'busybox:latest',
     command: ['sleep', '999'],
@@ -65,12 +70,12 @@ function fileOf(name: string, { mounts, volumes = {}, keys, service = 'db' }: Pr
     ...keys,
   };
   const path = join(lab.folder(name), 'compose.yaml');
-  writeFileSync(path, JSON.stringify({ services: { [service]: db }, volumes }));
+  writeFileSync(path, JSON.stringify({ services: { [service]: db }, volumes, networks }));
   return path;
 }
 
 function composeUp(name: string, project: Project): Promise<unknown> {
-  const file = fileOf(name, { ...project, keys: { network_mode: 'none' } });
+  const file = fileOf(name, { keys: { network_mode: 'none' }, ...project });
   const words = [
     join(COMPOSE_DIRECTORY, 'bin/docker-compose'),
     '-p',
@@ -85,11 +90,32 @@ function composeUp(name: string, project: Project): Promise<unknown> {
   return onNode(words.map(shellQuote).join(' '));
 }
 
-const deploy = (name: string, project: Project): Promise<string> =>
-  skein('stack', 'deploy', '-c', fileOf(name, project), name);
+/** Deploys on node a, or else on a machine without Docker, from which no project can be stopped. */
+function tryDeploy(
+  name: string,
+  project: Project,
+  where: 'on a' | 'elsewhere',
+  ...flags: string[]
+) {
+  const isOnNode = where === 'on a';
+  return tryRun(
+    'env',
+    `SKEIN_SOCKET=${lab.controlSocket}`,
+    'DOCKER_SERVICE_PREFER_OFFLINE_IMAGE=1',
+    `DOCKER_HOST=unix://${isOnNode ? engine.socketPath : join(lab.folder(name), 'none.sock')}`,
+    ...(isOnNode ? lab.worker().namespace.prefix : []),
+    ...skeinCommand(),
+    ...['stack', 'deploy', '-c', fileOf(name, project), ...flags, name],
+  );
+}
+
+async function deploy(name: string, project: Project): Promise<void> {
+  const { code, stderr } = await tryDeploy(name, project, 'elsewhere');
+  assert.equal(code, 0, stderr);
+}
 
 async function refusal(name: string, project: Project, expected = 1): Promise<string> {
-  const { code, stderr } = await lab.skein('stack', 'deploy', '-c', fileOf(name, project), name);
+  const { code, stderr } = await tryDeploy(name, project, 'elsewhere');
   assert.equal(code, expected, stderr);
   return stderr;
 }
@@ -167,30 +193,78 @@ export function describeForeignData(useLab: UseLab): void {
       () => ({ names: ['a', 'b'] }),
     );
 
-    test('[FOR1] [FOR3] [FOR4] a project that still runs is refused; started again later, it is a problem and blocks no restart', async () => {
-      await composeUp('wiki', NAMED);
-      const text = await refusal('wiki', NAMED);
-      assert.match(text, /container wiki-db-1 on node a is writing to volume wiki_data/);
-      const created = await lab.skein(
-        'service',
-        'create',
-        '-d',
-        '--name=db',
-        '--mount=src=wiki_data,dst=/data',
-        'busybox',
+    test('[MOVE3] [MOVE6] [MOVE11] one deploy stops a project, copies its data and frees its subnet', async () => {
+      const networks = { default: { ipam: { config: [{ subnet: '172.29.4.0/24' }] } } };
+      const keys = (mode: string) => ({
+        restart: 'always',
+        environment: { MODE: mode, SAME: '1' },
+      });
+      const mounts = ['data:/data', "./it's $$(up):/up", '/unnamed'];
+      await composeUp('move', { ...NAMED, mounts, networks, keys: keys('old') });
+      await engine.inside(
+        'move-db-1',
+        'sh',
+        '-ec',
+        `echo 1 >/data/a; echo 2 >/unnamed/.b; cd /up; echo 3 >c; ln c hard; ln -s c soft
+        truncate -s 1G sparse; chown 70:71 . c; chmod 750 .`,
       );
-      assert.equal(created.code, 1);
-      assert.match(created.stderr, /docker stop wiki-db-1/);
-      await onNode(part(text, /(docker stop \S+)/));
-      await deploy('wiki', NAMED);
-      const first = await runs('wiki');
-      await engine.docker('start', 'wiki-db-1');
-      await engine.docker('kill', first);
-      await runs('wiki', first);
-      await problem(/container wiki-db-1 on node a/);
-      await engine.docker('stop', 'wiki-db-1');
-      if (RUNS_LONG) await problem(/wiki-db-1/, false);
+      const project = {
+        mounts: ['data:/data', 'up:/up', 'named:/unnamed'],
+        volumes: { data: {}, up: {}, named: {} },
+        networks,
+        keys: keys('new'),
+      };
+      const { code, stderr } = await tryDeploy('move', project, 'on a', '--yes');
+      assert.equal(code, 0, stderr);
+      assert.match(stderr, /replaces Compose's move-db-1/);
+      assert.match(stderr, /copy \S+it's \$\(up\) \(\S+\) into volume move_up/);
+      assert.match(stderr, /variables that differ: MODE\n/);
+      const files = 'cat /data/a /unnamed/.b /up/soft; stat -c %u:%g:%a /up; stat -c %u:%h /up/c';
+      assert.equal(
+        await engine.inside(await runs('move'), 'sh', '-ec', files),
+        '1\n2\n3\n70:71:750\n70:2',
+      );
+      assert.equal(statSync(join(dataOf('move_up'), 'sparse')).blocks, 0);
+      assert.equal(readFileSync(join(lab.folder('move'), "it's $(up)/c"), 'utf8'), '3\n');
+      const state = '--format={{.State.Running}} {{.HostConfig.RestartPolicy.Name}}';
+      assert.equal(await engine.docker('inspect', state, 'move-db-1'), 'false no');
     });
+
+    longTest(
+      '[FOR1] [FOR3] [FOR4] [MOVE5] a project that still runs is refused; started again later, it is a problem and blocks no restart',
+      async () => {
+        await composeUp('wiki', NAMED);
+        const text = await refusal('wiki', NAMED);
+        assert.match(text, /container wiki-db-1 on node a is writing to volume wiki_data/);
+        assert.match(text, /must run as root on node a/);
+        const unasked = await tryDeploy('wiki', NAMED, 'on a');
+        assert.equal(unasked.code, 1);
+        assert.match(unasked.stderr, /nothing was changed[^]*stops wiki-db-1/);
+        assert.equal(
+          await engine.docker('ps', '--format={{.Names}}', '-f', 'name=wiki'),
+          'wiki-db-1',
+        );
+        const created = await lab.skein(
+          'service',
+          'create',
+          '-d',
+          '--name=db',
+          '--mount=src=wiki_data,dst=/data',
+          'busybox',
+        );
+        assert.equal(created.code, 1);
+        assert.match(created.stderr, /docker stop wiki-db-1/);
+        await onNode(part(text, /(docker stop \S+)/));
+        await deploy('wiki', NAMED);
+        const first = await runs('wiki');
+        await engine.docker('start', 'wiki-db-1');
+        await engine.docker('kill', first);
+        await runs('wiki', first);
+        await problem(/container wiki-db-1 on node a/);
+        await engine.docker('stop', 'wiki-db-1');
+        await problem(/wiki-db-1/, false);
+      },
+    );
 
     longTest('[GONE1] a deleted directory is not created again', () => {
       const source = join(lab.folder('made'), 'my data');

@@ -261,6 +261,7 @@ async function composeProject(reader: Reader): Promise<void> {
     echo OLD_SERVER $(cat /etc/ssh/host_key.pub) >> ~/.ssh/known_hosts
     docker run -d --name blog-db-1 --env-file .env postgres:15-alpine
     docker run --name blog-web-1 -v /app/uploads node:26-alpine touch /app/uploads/photo.jpg`);
+  await reader.turnTo('docs/reference/moving-rules.md', 'From a server that is not a node');
   await reader.upTo('docker stop');
   await reader.type(
     "docker exec blog-db-1 psql -h 127.0.0.1 -U postgres -c 'create table posts ()'",

@@ -25,6 +25,7 @@ const NOT_RUN: Readonly<Record<string, Readonly<Record<string, string>>>> = {
     'cat > /etc/apt': 'the servers have no unattended upgrades',
     'skein build --pull': 'needs a registry',
   },
+  'compose-project': { 'skein deploy': 'needs Docker Compose; test/e2e/move-in.test.ts runs it' },
   'from-swarm': {
     'cat > /etc/default/skein-manager': SWARM,
     'systemctl enable': SWARM,

@@ -1,9 +1,10 @@
 /** Follows a guide on the lab's laptop. Steps run in the page's order, also those that the test does not name. */
 import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
 import { until } from '../until.ts';
 import { ComposeFiles } from './compose-files.ts';
 import type { GuideLab } from './lab.ts';
-import { readGuide, type Step, stepsToRun } from './pages.ts';
+import { readGuide, type Step, stepsIn, stepsToRun } from './pages.ts';
 
 export type Expected = {
   readonly code?: number;
@@ -45,6 +46,14 @@ export class Reader {
     this.#steps = [...stepsToRun(name)];
     await prose?.(this);
     await this.#advance(this.#steps.length);
+  }
+
+  /** Does the page's remaining steps, and turns to a section of another page. */
+  async turnTo(path: string, heading: string): Promise<void> {
+    await this.#advance(this.#steps.length);
+    const sections = readFileSync(path, 'utf8').split(/^## /m);
+    this.#page = sections.find((text) => text.startsWith(`${heading}\n`)) ?? assert.fail(heading);
+    this.#steps = [...stepsIn(this.#page)];
   }
 
   enterProject(directory: string): void {

@@ -6,6 +6,7 @@ import {
   limitsOfCaller,
   notComparedWarning,
 } from '../../../shared/client/deploy/plan/hidden-values.ts';
+import type { OldProject } from '../../../shared/client/deploy/move-in/project.ts';
 import type { Change, DesiredStack } from '../../../shared/client/deploy/steps.ts';
 import { ARCHIVES_CONSTRAINT, isPart } from '../../../shared/model/data/sent-archives.ts';
 import { LABELS } from '../../../shared/model/labels/table.ts';
@@ -80,10 +81,11 @@ export async function planBinds<T extends Written>(
   cluster: Cluster,
   written: T,
   isRemote: boolean,
+  old?: OldProject,
 ): Promise<PlannedBinds<T>> {
   const named = bindSources(written.services, written.relativeBinds);
   if (named.length === 0) return { stack: written, warnings: [], describe: (changes) => changes };
-  const stored = await StoredBinds.read(cluster, written.owner.value, named);
+  const stored = await StoredBinds.read(cluster, written.owner.value, named, old);
   const isReplaced = (source: BindSource): boolean => isRemote || stored.hasVolume(source);
   const { services, relativeBinds } = withNestedMounts(written, named.filter(isReplaced), stored);
   // The services that a limited deploy leaves for later share these sources, and must stay with them.

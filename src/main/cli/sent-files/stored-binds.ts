@@ -2,6 +2,7 @@
 import { posix } from 'node:path';
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import { getsComposeDefaults } from '../../../shared/client/deploy/compose/compose-defaults.ts';
+import type { OldProject } from '../../../shared/client/deploy/move-in/project.ts';
 import { managerFeatures } from '../../../shared/client/features.ts';
 import { namedVolumes } from '../../../shared/client/deploy/volume-owners.ts';
 import type { Outline } from '../../../shared/host/file-archive.ts';
@@ -45,6 +46,7 @@ type Found = {
   readonly managers: readonly ManagerFeatures[];
   readonly files: readonly StoredFile[];
   readonly archives: StoredArchives;
+  readonly old: OldProject;
 };
 
 const volumeNameOf = (stack: string, { name }: Named): string => `${stack}_${volumeKeyOf(name)}`;
@@ -58,11 +60,15 @@ export class StoredBinds {
   readonly #containers: ReadonlyMap<string, ContainerSpec>;
   readonly #specs: ReadonlyMap<string, ServiceSpec>;
   readonly #known: ListNamedVolumesResponse;
+  readonly #old: OldProject;
   readonly #nodes: readonly Node[];
   readonly archives: StoredArchives;
   readonly hasComposeDefaults: (use: BindUse) => boolean;
 
-  private constructor(stack: string, { specs, known, nodes, managers, files, archives }: Found) {
+  private constructor(
+    stack: string,
+    { specs, known, nodes, managers, files, archives, old }: Found,
+  ) {
     const byName = new Map(specs.map((spec) => [spec.annotations.name, spec]));
     this.hasComposeDefaults = ({ spec, service }) =>
       getsComposeDefaults(spec, byName.get(service), managers);
@@ -73,6 +79,7 @@ export class StoredBinds {
     this.#containers = new Map(specs.map((spec) => [spec.annotations.name, containerOf(spec)]));
     this.#specs = byName;
     this.#known = known;
+    this.#old = old;
     this.archives = archives;
     this.#nodes = nodes.filter(({ description }) => description?.engine !== undefined);
   }
@@ -81,6 +88,7 @@ export class StoredBinds {
     cluster: Cluster,
     stack: string,
     sources: readonly BindSource[],
+    old: OldProject = [],
   ): Promise<StoredBinds> {
     const names = sources.map((source) => volumeNameOf(stack, source));
     const [{ services }, known, { nodes }, managers, archives] = await Promise.all([
@@ -92,7 +100,7 @@ export class StoredBinds {
     ]);
     const specs = ofStack(stack, services).map(({ spec }) => spec);
     const files = await storedFiles(cluster, specs);
-    return new StoredBinds(stack, { specs, known, nodes, managers, files, archives });
+    return new StoredBinds(stack, { specs, known, nodes, managers, files, archives, old });
   }
 
   volumeOf(source: Named): string {
@@ -104,6 +112,16 @@ export class StoredBinds {
     return (
       this.#mountsOf(source).length + this.#recordsOf(source).length > 0 ||
       Object.hasOwn(this.#known.owners, this.volumeOf(source))
+    );
+  }
+
+  /** Whether its volume begins as a copy of the directory that Docker Compose has on a node. */
+  comesFromCompose(source: BindSource): boolean {
+    if (this.#mountsOf(source).length + this.#recordsOf(source).length > 0) return false;
+    return source.uses.some(({ service, target }) =>
+      this.#old
+        .flatMap((each) => (each.service === service ? each.mounts : []))
+        .some((mount) => mount.kind === 'directory' && mount.target === target),
     );
   }
 

@@ -61,7 +61,12 @@ export class StackDiffCommand extends ClientCommand {
       const { plan } = await planStack(
         cluster,
         await limitedTo(cluster, written, flags.service ?? []),
-        { ...planFlags, dryRun, isRemote: selection.addresses.length > 0 },
+        {
+          ...planFlags,
+          dryRun,
+          movesInAt: selection.socket,
+          isRemote: selection.addresses.length > 0,
+        },
         this.terminal,
       );
       dryRun.print(plan, this.terminal, flags.format === 'json');

@@ -25,7 +25,6 @@ export type VolumeInventory = {
   readonly holders: (name: string) => readonly VolumeHolder[];
   /** Whether the node has reported its volumes to this leader. Absent if all have. */
   readonly hasReported?: (nodeId: string) => boolean;
-  readonly namesOfStack?: (stack: string) => readonly string[];
   /** The containers that are not tasks, and that have data or belong to Docker Compose, by node ID. */
   readonly containers?: ReadonlyMap<string, readonly ForeignContainer[]>;
   /** Sets the one function that is called when `containers` has changed, or a node has reported for the first time. */

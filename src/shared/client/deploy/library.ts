@@ -9,7 +9,8 @@ import { type Applied, apply as applySteps, requireAccepted } from './apply/appl
 import { requireApproved } from './apply/approval.ts';
 import { type DriverOptions, ReleaseDriver } from './driver.ts';
 import { type LockOptions, type StackLock, withStackLock } from './apply/lock.ts';
-import { withComposeImages } from './move-in/images.ts';
+import { withStackDigests } from './move-in/images.ts';
+import { readOldProject } from './move-in/project.ts';
 import { planDeploy } from './plan/plan.ts';
 import type { Released, ReleaseOptions } from './apply/record.ts';
 import { resuming } from './apply/resume.ts';
@@ -25,12 +26,16 @@ export type DeployOptions = Pick<LockOptions, 'author' | 'signal' | 'onNote'> &
     readonly onPlan?: (plan: Plan) => void | Promise<void>;
   };
 
-/** Pins the services that ask for their tag's newest image. Otherwise a moved tag would be no change. */
-async function withNewestImages(
-  { control, registries }: Cluster,
-  desired: DesiredStack,
+/** Pins the services that replace Compose's containers, and those that ask for their tag's newest image, for which a moved tag would otherwise be no change. */
+async function withPinnedImages(
+  cluster: Cluster,
+  written: DesiredStack,
   warn: (text: string) => void,
 ): Promise<DesiredStack> {
+  const { control, registries } = cluster;
+  const old = await readOldProject(cluster, written.owner.value);
+  const services = await withStackDigests(cluster, old, written.services, { which: 'never', warn });
+  const desired = { ...written, services };
   const wanting = desired.services.filter(
     ({ annotations }) => pullPolicyOf(annotations.labels) === 'always',
   );
@@ -59,10 +64,7 @@ export function deployStack(
     for (const warning of warnings) onNote?.(warningText(warning));
   };
   return withStackLock(cluster, { ...settings, stack, action: 'deploy' }, async (lock) => {
-    const pin = async () => {
-      const services = await withComposeImages(cluster, stack, written.services);
-      return withNewestImages(cluster, { ...written, services }, (text) => onNote?.(text.trim()));
-    };
+    const pin = () => withPinnedImages(cluster, written, (text) => onNote?.(text.trim()));
     const desired = await resuming(cluster, pin, lock);
     const replan = () => planDeploy(cluster, desired, { prune, atomic });
     const plan = await resuming(cluster, replan, lock);

@@ -8,6 +8,7 @@ import type { RoomRequest } from '../../wire/gen/releases.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
 import type { Codec } from '../../wire/runtime.ts';
 import type { RouteBaseline } from '../rollout/route-baseline.ts';
+import type { MoveIn } from './move-in/plan.ts';
 import type { Finding } from '../consequences/facts.ts';
 
 /** What stack files describe. Services refer to networks, secrets and configs by name. */
@@ -208,6 +209,8 @@ export type Plan = {
   readonly startsRestored?: true;
   /** Absent if there are none. */
   readonly differences?: readonly ComposeDifference[];
+  /** What has to happen on a host of Docker Compose before the steps. */
+  readonly moveIn?: MoveIn;
   /** The warnings about which a user should be asked first. Absent if there are none. */
   readonly dangers?: readonly Pick<Consequence, 'code' | 'service' | 'text'>[];
 };

@@ -1474,26 +1474,20 @@ export const ProjectContainer: Codec<ProjectContainer> = {
 
 export type ComposeProject = {
   readonly containers: readonly ProjectContainer[];
-  readonly copies: readonly string[];
 };
 
-const KNOWN_ComposeProject: ReadonlySet<number> = new Set([1, 2]);
+const KNOWN_ComposeProject: ReadonlySet<number> = new Set([1]);
 export const ComposeProject: Codec<ComposeProject> = {
   name: 'skein.v1.ComposeProject',
   create(init: Init<ComposeProject> = {}): ComposeProject {
     return {
       containers: (init.containers ?? []).map((v) => ProjectContainer.create(v)),
-      copies: [...(init.copies ?? [])],
     };
   },
   encode: (message) => encodeWith(ComposeProject.write, message),
   decode: (bytes) => decodeWith('skein.v1.ComposeProject', ComposeProject.read, bytes),
   write(w: Writer, m: ComposeProject): void {
     let mark = 0;
-    for (let i = m.copies.length - 1; i >= 0; i -= 1) {
-      w.string(m.copies[i]!);
-      w.varint(18);
-    }
     for (let i = m.containers.length - 1; i >= 0; i -= 1) {
       mark = w.length;
       ProjectContainer.write(w, m.containers[i]!);
@@ -1504,7 +1498,6 @@ export const ComposeProject: Codec<ComposeProject> = {
   read(r: Reader, end: number): ComposeProject {
     let inner = 0;
     const _containers: ProjectContainer[] = [];
-    const _copies: string[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -1512,16 +1505,12 @@ export const ComposeProject: Codec<ComposeProject> = {
           _containers.push(ProjectContainer.read(r, (inner = r.nested(end))));
           r.leave(inner);
           break;
-        case 18:
-          _copies.push(r.string());
-          break;
         default:
           r.skip(tag, KNOWN_ComposeProject);
       }
     }
     return {
       containers: _containers,
-      copies: _copies,
     };
   },
 };

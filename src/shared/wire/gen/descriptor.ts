@@ -2131,7 +2131,6 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
   ],
   'skein.v1.ComposeProject': [
     ['containers', 'containers', 1, 'skein.v1.ProjectContainer', 'repeated'],
-    ['copies', 'copies', 2, 'string', 'repeated'],
   ],
   'skein.v1.GetListenerRequest': [],
   'skein.v1.GetListenerResponse': [

@@ -8,6 +8,7 @@ import type { DesiredStack, Plan } from '../../../shared/client/deploy/steps.ts'
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import type { Finding } from '../../../shared/client/consequences/facts.ts';
 import { withStackDigests } from '../../../shared/client/deploy/move-in/images.ts';
+import { readOldProject } from '../../../shared/client/deploy/move-in/project.ts';
 import { hasClientCode } from '../../../shared/client/errors.ts';
 import type { Calls, DeployInput, DeployPlan } from '../../../shared/console/protocol.ts';
 import { PROBLEMS_MAX } from '../../../shared/stack/problems.ts';
@@ -42,7 +43,8 @@ export async function planPinned(
   const { control, registries } = cluster;
   const imageWarnings: string[] = [];
   const imageDangers: Finding[] = [];
-  const services = await withStackDigests(cluster, uploaded.owner.value, uploaded.services, {
+  const project = await readOldProject(cluster, uploaded.owner.value);
+  const services = await withStackDigests(cluster, project, uploaded.services, {
     which: undefined,
     registries,
     warn: (text) => imageWarnings.push(text.replace(/^Warning: /, '').trim()),

@@ -14,14 +14,10 @@ export function composeProject(
   );
   // Nodes that share a Docker Engine report the same containers.
   const byId = new Map(own.map((each) => [each.compose?.id, each]));
-  return {
-    containers: Array.from(byId.values(), ({ node, hostname, ...container }) => ({
-      nodeId: node.id,
-      hostname,
-      container,
-    })),
-    copies: (inventory.namesOfStack?.(stack) ?? []).filter((name) =>
-      inventory.holders(name).some(({ composeStartedMs }) => composeStartedMs !== undefined),
-    ),
-  };
+  const containers = Array.from(byId.values(), ({ node, hostname, ...container }) => ({
+    nodeId: node.id,
+    hostname,
+    container,
+  }));
+  return { containers };
 }

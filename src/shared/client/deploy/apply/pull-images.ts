@@ -2,7 +2,7 @@
 import { pullPolicyOf } from '../../../model/images/pull-policy.ts';
 import { parseStoredImage } from '../../../model/images/stored-images.ts';
 import { RpcError } from '../../../rpc/errors.ts';
-import { containerOf } from '../../../spec/edit.ts';
+import { containerOf, withPlacement } from '../../../spec/edit.ts';
 import type { PullServiceImageResponse } from '../../../wire/gen/registries.ts';
 import { ServiceSpec } from '../../../wire/gen/specs.ts';
 import type { Cluster } from '../../cluster.ts';
@@ -25,15 +25,23 @@ export type PullOptions = Pick<StackLock, 'signal' | 'onNote'> & {
     | undefined;
 };
 
-/** None for a new stack: nothing runs that a wrong image could disturb, and no node is known yet. */
-function changedSpecs({ steps, services }: Plan): ServiceSpec[] {
+/** Unless its constraints exclude that node, where the leader then pulls nothing. */
+function onNode(spec: ServiceSpec, nodeId: string): ServiceSpec {
+  const constraints = [...(spec.task.placement?.constraints ?? []), `node.id==${nodeId}`];
+  return withPlacement(spec, { constraints });
+}
+
+/** None for a new stack that replaces nothing: nothing runs that a wrong image could disturb, and no node is known yet. */
+function changedSpecs({ steps, services, moveIn }: Plan): ServiceSpec[] {
   const writes = steps.flatMap((step) =>
     (step.op === 'create' || step.op === 'update') && step.kind === 'service' ? [step] : [],
   );
   const isNew =
     writes.filter(({ op }) => op === 'create').length === services.length &&
     !steps.some((step) => step.op === 'remove' && step.kind === 'service');
-  return isNew ? [] : writes.map(({ spec }) => decodeSpec(ServiceSpec, spec));
+  const specs = writes.map(({ spec }) => decodeSpec(ServiceSpec, spec));
+  if (moveIn !== undefined) return specs.map((spec) => onNode(spec, moveIn.nodeId));
+  return isNew ? [] : specs;
 }
 
 /** A stored image's reference is a loopback address, which would only confuse. */

@@ -1,12 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { containerOf } from '../../../spec/edit.ts';
+import { containerOf, withContainer } from '../../../spec/edit.ts';
 import { readStack } from '../../../stack/in-memory.ts';
 import { ComposeProject } from '../../../wire/gen/consequences.ts';
 import { Service } from '../../../wire/gen/objects.ts';
 import type { Cluster } from '../../cluster.ts';
 import type { Resolving } from '../../image-digests.ts';
 import { withStackDigests } from './images.ts';
+import { readOldProject } from './project.ts';
 
 const [OLD, NEW] = [`sha256:${'1'.repeat(64)}`, `sha256:${'2'.repeat(64)}`];
 
@@ -18,21 +19,25 @@ type Case = {
   readonly digest?: string;
   readonly hasData?: boolean;
   readonly isOneOff?: boolean;
-  readonly isStored?: boolean;
+  /** The outcome of an earlier deploy, which has created the service with the container's image. */
+  readonly earlier?: string;
 };
 
 /** Compose runs `postgres`, whose tag has moved since. */
 async function imageFor(given: Case): Promise<string> {
-  const { db, which, service = 'db', digest = OLD, hasData = true, isOneOff, isStored } = given;
+  const { db, which, service = 'db', digest = OLD, hasData = true, isOneOff, earlier } = given;
   const file = JSON.stringify({ services: { db: { image: 'postgres', ...db } } });
   const { services } = readStack({ name: 'shop', files: { 'compose.yaml': file } });
   const compose = { image: 'docker.io/library/postgres:latest', digest, isOneOff };
   const container = { name: 'shop-db-1', service, mounts: hasData ? [{}] : [], compose };
-  const stored = isStored ? services.map((spec) => Service.create({ spec })) : [];
+  const stored = (earlier === undefined ? [] : services).map((spec) =>
+    Service.create({ spec: withContainer(spec, { image: `postgres:latest@${OLD}` }) }),
+  );
   const cluster = {
     consequences: {
       GetComposeProject: async () => ComposeProject.create({ containers: [{ container }] }),
     },
+    releases: { ListReleases: async () => ({ releases: [{ outcome: earlier }] }) },
     control: {
       ListServices: async () => ({ services: stored }),
       ListNodes: async () => ({ nodes: [] }),
@@ -41,7 +46,8 @@ async function imageFor(given: Case): Promise<string> {
   const lookUp = async () => ({ digest: NEW, platforms: [] });
   const findEngine = async () => ({ isThere: true, description: '', lookUp });
   const options = { which, warn: assert.fail, findEngine, environment: {} };
-  const [spec = assert.fail()] = await withStackDigests(cluster, 'shop', services, options);
+  const project = await readOldProject(cluster, 'shop');
+  const [spec = assert.fail()] = await withStackDigests(cluster, project, services, options);
   return containerOf(spec).image;
 }
 
@@ -51,6 +57,7 @@ test("[MOVE1] a new service keeps the image of Compose's container, unless it as
     { which: 'changed' },
     { which: 'never' },
     { service: 'renamed' },
+    { earlier: 'interrupted' },
     { db: { pull_policy: 'missing' } },
   ];
   for (const each of keeping) assert.equal(await imageFor(each), `postgres:latest@${OLD}`);
@@ -58,10 +65,10 @@ test("[MOVE1] a new service keeps the image of Compose's container, unless it as
     { which: 'always' },
     { db: { pull_policy: 'always' } },
     { isOneOff: true },
+    { earlier: 'succeeded' },
   ];
   for (const each of asking) assert.equal(await imageFor(each), `postgres:latest@${NEW}`);
   assert.equal(await imageFor({ db: { image: 'postgres:18' } }), `postgres:18@${NEW}`);
-  assert.equal(await imageFor({ isStored: true }), 'postgres:latest');
 });
 
 test("[MOVE2] a registry's image does not get the data of an image without a digest", async () => {

@@ -6,45 +6,32 @@ import type { ServiceSpec } from '../../../wire/gen/specs.ts';
 import type { Cluster } from '../../cluster.ts';
 import { ClientError } from '../../errors.ts';
 import { type ResolveOptions, withDigests } from '../../image-digests.ts';
+import { listReleases } from '../../releases.ts';
 import { nameOf } from '../draft.ts';
-import { type OldContainer, readOldProject } from './project.ts';
+import type { OldContainer, OldProject } from './project.ts';
 
 type Specs = readonly ServiceSpec[];
 
 /** For each spec, the container of Compose that it replaces, if both have the same tag. */
-async function predecessorsOf(
-  cluster: Cluster,
-  stack: string,
-  specs: Specs,
-): Promise<readonly (OldContainer | undefined)[]> {
-  const { containers } = await readOldProject(cluster, stack);
+async function predecessorsOf(cluster: Cluster, containers: OldProject, specs: Specs) {
   if (containers.length === 0) return [];
-  const stored = new Set((await cluster.control.ListServices({})).services.map(nameOf));
-  const names = stored.union(new Set(specs.map((spec) => nameOf({ spec }))));
+  const { services } = await cluster.control.ListServices({});
+  const stored = new Map(services.map((each) => [nameOf(each), containerOf(each.spec).image]));
+  const releases = await listReleases(cluster, containers[0]?.project ?? '');
+  const isMoved = releases.some(({ outcome }) => outcome === 'succeeded');
   return specs.map((spec) => {
     const [{ name, labels }, { image }] = [spec.annotations, containerOf(spec)];
     // With these two policies, "docker compose up" would not keep the container's image either.
     const policy = pullPolicyOf(labels);
-    if (stored.has(name) || isImmutable(image) || policy === 'always' || policy === 'never')
-      return undefined;
+    if (isImmutable(image) || policy === 'always' || policy === 'never') return undefined;
     const alike = containers.filter((each) => canonicalImage(each.image) === canonicalImage(image));
-    const renamed = alike.find(({ service }) => !names.has(service));
-    return alike.find(({ service }) => service === name) ?? renamed;
+    const isLeft = ({ service }: OldContainer): boolean =>
+      !stored.has(service) && specs.every(({ annotations }) => annotations.name !== service);
+    const old = alike.find(({ service }) => service === name) ?? alike.find(isLeft);
+    // The --yes of a repeated move must not upgrade the services that the first attempt has created.
+    const isContinued = !isMoved && stored.get(name)?.endsWith(`@${old?.digest}`) === true;
+    return isContinued || !stored.has(name) ? old : undefined;
   });
-}
-
-const pinnedLike = (spec: ServiceSpec, old: OldContainer | undefined): ServiceSpec =>
-  old === undefined || old.digest === ''
-    ? spec
-    : withContainer(spec, { image: `${withTag(containerOf(spec).image)}@${old.digest}` });
-
-export async function withComposeImages(
-  cluster: Cluster,
-  stack: string,
-  specs: Specs,
-): Promise<Specs> {
-  const old = await predecessorsOf(cluster, stack, specs);
-  return specs.map((spec, at) => pinnedLike(spec, old[at]));
 }
 
 /**
@@ -54,12 +41,15 @@ export async function withComposeImages(
  */
 export async function withStackDigests(
   cluster: Cluster,
-  stack: string,
+  project: OldProject,
   specs: Specs,
   options: ResolveOptions,
 ): Promise<Specs> {
-  const old = options.which === 'always' ? [] : await predecessorsOf(cluster, stack, specs);
-  const kept = specs.map((spec, at) => pinnedLike(spec, old[at]));
+  const old = options.which === 'always' ? [] : await predecessorsOf(cluster, project, specs);
+  const kept = specs.map((spec, at) => {
+    const [tag, digest = ''] = [withTag(containerOf(spec).image), old[at]?.digest];
+    return digest === '' ? spec : withContainer(spec, { image: `${tag}@${digest}` });
+  });
   const pinned = await withDigests(cluster.control, kept, options);
   const refusals = pinned.flatMap((spec, at) => {
     const container = old[at];

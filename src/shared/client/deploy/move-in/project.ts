@@ -6,6 +6,7 @@ import { ifOffered } from '../../consequences/check.ts';
 
 export type OldContainer = ComposeDetails & {
   readonly name: string;
+  readonly project: string;
   /** The name that its service has in the stack. */
   readonly service: string;
   readonly isRunning: boolean;
@@ -14,27 +15,16 @@ export type OldContainer = ComposeDetails & {
   readonly hostname: string;
 };
 
-export type OldProject = {
-  /** Running ones first, and without those of `docker compose run`. */
-  readonly containers: readonly OldContainer[];
-  /** The stack's volumes into which a deploy has copied the project's data, or begun to. */
-  readonly copies: readonly string[];
-};
+/** Running ones first, and without those of `docker compose run`. */
+export type OldProject = readonly OldContainer[];
 
 /** Empty under an older leader, and for a token that may not deploy. */
-export async function readOldProject(
-  { consequences }: Pick<Cluster, 'consequences'>,
-  stack: string,
-): Promise<OldProject> {
-  const { containers = [], copies = [] } =
-    (await ifOffered(consequences.GetComposeProject({ stack }))) ?? {};
-  return {
-    containers: containers.flatMap(({ nodeId, hostname, container }) => {
-      if (container?.compose === undefined || container.compose.isOneOff) return [];
-      const { compose, name, isRunning, mounts } = container;
-      const service = scopedName(stack, container.service);
-      return { ...compose, name, service, isRunning, mounts, nodeId, hostname };
-    }),
-    copies,
-  };
+export async function readOldProject(cluster: Cluster, stack: string): Promise<OldProject> {
+  const project = await ifOffered(cluster.consequences.GetComposeProject({ stack }));
+  return (project?.containers ?? []).flatMap(({ nodeId, hostname, container }) => {
+    if (container?.compose === undefined || container.compose.isOneOff) return [];
+    const { compose, name, isRunning, mounts } = container;
+    const service = scopedName(stack, container.service);
+    return { ...compose, name, project: stack, service, isRunning, mounts, nodeId, hostname };
+  });
 }

@@ -23,7 +23,9 @@ import { planServices, type ServicesPlan } from './services.ts';
 import { type ClusterState, readState } from '../state.ts';
 import type { DesiredStack, Plan } from '../steps.ts';
 import { earlyJobWarnings, planVolumes } from './volumes.ts';
-import { checkChange, warningsAmong, warningText } from '../../consequences/check.ts';
+import { planMoveIn } from '../move-in/plan.ts';
+import { readOldProject } from '../move-in/project.ts';
+import { checkWithSteps, warningsAmong, warningText } from '../../consequences/check.ts';
 import { consequences } from '../../consequences/compare.ts';
 import { inPreview } from '../../consequences/consent.ts';
 import { specFacts } from '../../consequences/facts.ts';
@@ -32,6 +34,7 @@ import { type Consequence, PlannedDeploy } from '../../../wire/gen/consequences.
 import { SharedParts } from '../compose/shared-parts.ts';
 import { planStackPolicy, refuseOmissions } from './stack-policy.ts';
 import { neverPullWarnings, withSupportedPullPolicy } from './never-pull.ts';
+import { createdSpecs, newNetworks } from '../warnings/warnings.ts';
 import { portDangers } from '../warnings/port-dangers.ts';
 import { fieldWarnings } from '../compose/field-keys.ts';
 
@@ -52,6 +55,8 @@ export type PlanOptions = {
   readonly isDryRun?: boolean;
   /** Host paths that the backups omit are no reason to refuse, as for a one-off command or a local cluster. */
   readonly mayOmitPaths?: boolean;
+  /** The caller carries out the plan's `moveIn`. Otherwise Compose's containers are refused where they are in the way. */
+  readonly movesIn?: boolean;
 };
 
 type Drafted = ServicesPlan & {
@@ -181,8 +186,11 @@ export async function planDeploy(
   const drafted = draftOf(desired, await readState(cluster, desired, options), options);
   const { change, current } = drafted.draft;
   const isEmpty = change.specs.length + change.actions.length === 0;
-  const [checked, ofVariables] = await Promise.all([
-    isEmpty ? [] : checkChange(cluster, change),
+  const created = { services: createdSpecs(drafted.draft), networks: newNetworks(drafted.draft) };
+  const isGrowing = created.services.length + created.networks.length > 0;
+  const [checked, containers, ofVariables] = await Promise.all([
+    isEmpty ? { found: [], steps: [] } : checkWithSteps(cluster, change),
+    isGrowing ? readOldProject(cluster, desired.owner.value) : [],
     options?.isAutomatic === true
       ? []
       : storedValueDangers(cluster, drafted.draft, payloadFinder(drafted.draft, drafted.objects)),
@@ -193,5 +201,12 @@ export async function planDeploy(
   drafted.draft.warnings.push(
     ...(await earlyJobWarnings(cluster, drafted.draft, drafted.remaining)),
   );
-  return finished(drafted, [...checked, ...reruns, ...ofVariables]);
+  const { found, moveIn } = planMoveIn({
+    ...checked,
+    containers,
+    created,
+    names: desired.services.map((spec) => nameOf({ spec })),
+    isAllowed: options?.movesIn === true,
+  });
+  return { ...finished(drafted, [...found, ...reruns, ...ofVariables]), ...(moveIn && { moveIn }) };
 }

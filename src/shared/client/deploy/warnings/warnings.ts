@@ -67,12 +67,12 @@ export const deployWarnings = (
 export const updatedSpecs = ({ steps }: Plan): readonly ServiceSpec[] =>
   steps.flatMap((step) => (step.op === 'update' ? decodeSpec(ServiceSpec, step.spec) : []));
 
-const createdSpecs = ({ steps }: Plan): readonly ServiceSpec[] =>
+export const createdSpecs = ({ steps }: Pick<Plan, 'steps'>): readonly ServiceSpec[] =>
   steps.flatMap((step) =>
     step.op === 'create' && step.kind === 'service' ? decodeSpec(ServiceSpec, step.spec) : [],
   );
 
-const newNetworks = ({ steps }: Plan): readonly NetworkSpec[] =>
+export const newNetworks = ({ steps }: Pick<Plan, 'steps'>): readonly NetworkSpec[] =>
   steps.flatMap((step) =>
     step.op === 'create' && step.kind === 'network' ? decodeSpec(NetworkSpec, step.spec) : [],
   );

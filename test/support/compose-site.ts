@@ -1,0 +1,159 @@
+/**
+ * A site that Docker Compose runs on a server: Postgres, a web service that stores a row and a file for each request,
+ * and nginx on port 80. The server is also a cluster's only node, which a laptop reaches through SSH.
+ */
+import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { COMPOSE_DIRECTORY } from '../compose/docker-compose.ts';
+import { imagesDirectory } from './images.ts';
+import { LabNetwork } from './lab-network.ts';
+import { bootLaptop, type Laptop, SETUP } from './laptop.ts';
+import { TestRegistry } from './registry.ts';
+import type { SshHost } from './ssh-hosts.ts';
+import type { Undo } from './undo.ts';
+import { until } from './until.ts';
+
+const WAIT_MS = 180_000;
+export const SERVER_DIRECTORY = '/var/lib/blog';
+
+const STORE = `#!/bin/sh
+psql -qh db -U postgres -c "insert into visits values ($QUERY_STRING)" >&2 || exit
+echo "$QUERY_STRING" >"/uploads/visit-$QUERY_STRING" || exit
+printf 'Content-Type: text/plain\\n\\nstored'
+`;
+const WEB = `mkdir -p /tmp/www/cgi-bin; cd /tmp/www; echo up >index.html
+printf %s "$STORE" >cgi-bin/store; chmod +x cgi-bin/store; exec busybox httpd -f -p 8000`;
+const NGINX = `server { listen 80; location / {
+  resolver 127.0.0.11 valid=1s ipv6=off; set $web web; proxy_pass http://$web:8000; proxy_connect_timeout 1s; } }`;
+
+const literal = (text: string): string => text.replaceAll('$', () => '$$');
+
+/** @param front what has port 80 */
+export function siteFile(image: string, front: 'proxy' | 'route', address: string): string {
+  const common = { image, restart: 'always' };
+  const db = {
+    ...common,
+    environment: { POSTGRES_PASSWORD: 'example' },
+    volumes: ['pgdata:/var/lib/postgresql/data'],
+  };
+  const web = {
+    ...common,
+    entrypoint: ['sh', '-c', literal(WEB)],
+    environment: { PGPASSWORD: 'example', STORE: literal(STORE) },
+    stop_signal: 'KILL',
+    expose: [8000],
+    depends_on: ['db'],
+    volumes: ['./uploads:/uploads', { type: 'tmpfs', target: '/var/lib/postgresql/data' }],
+    ...(front === 'route' && { 'x-skein': { routes: [`${address},tls=off`] } }),
+  };
+  const proxy = {
+    image: 'nginx:stable-alpine',
+    pull_policy: 'missing',
+    restart: 'always',
+    ports: ['80:80'],
+    depends_on: ['web'],
+    volumes: ['./nginx.conf:/etc/nginx/conf.d/default.conf:ro'],
+  };
+  const services = { db, web, ...(front === 'proxy' && { proxy }) };
+  return JSON.stringify({ name: 'blog', services, volumes: { pgdata: {} } });
+}
+
+/** Sends one request after the other, and remembers which the site has acknowledged. */
+export class Visitors implements AsyncDisposable {
+  readonly acknowledged: number[] = [];
+  readonly #ending = new AbortController();
+  readonly #visiting: Promise<void>;
+  #lastMs = performance.now();
+  #gapMs = 0;
+
+  constructor(address: string) {
+    this.#visiting = this.#visit(address);
+  }
+
+  /** Resolves with the longest time without an acknowledgement during `work`, once the site serves again. */
+  async gapOf(work: () => Promise<unknown>): Promise<number> {
+    await this.served();
+    this.#gapMs = 0;
+    await work();
+    await this.served();
+    return this.#gapMs;
+  }
+
+  async served(): Promise<void> {
+    const count = this.acknowledged.length + 3;
+    await until('the site stores visits', WAIT_MS, () => this.acknowledged.length >= count);
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.#ending.abort();
+    await this.#visiting;
+  }
+
+  async #visit(address: string): Promise<void> {
+    for (let id = 1; !this.#ending.signal.aborted; id += 1) {
+      const signal = AbortSignal.timeout(2000);
+      const answer = await fetch(`http://${address}/cgi-bin/store?${id}`, { signal })
+        .then((response) => response.text())
+        .catch(String);
+      if (answer === 'stored') {
+        this.acknowledged.push(id);
+        this.#gapMs = Math.max(this.#gapMs, performance.now() - this.#lastMs);
+        this.#lastMs = performance.now();
+      }
+      await sleep(100);
+    }
+  }
+}
+
+export type ComposeSite = Laptop & {
+  readonly server: SshHost;
+  readonly image: string;
+  /** Of the image that Compose runs. The tag has moved since. */
+  readonly digest: string;
+  /** Runs `docker compose` in the project's directory on the server. */
+  readonly compose: (...words: readonly string[]) => Promise<string>;
+};
+
+/** Publishes the stand-in for Postgres. Each version has another digest. */
+function publish(registry: TestRegistry, version: string): string {
+  const archive = join(imagesDirectory(), 'postgres.tar');
+  const read = (name: string): Buffer =>
+    execFileSync('tar', ['-xOf', archive, name], { maxBuffer: 2 ** 30 });
+  const config = JSON.stringify({ ...JSON.parse(String(read('config.json'))), author: version });
+  return registry.putImage('postgres', 'latest', Buffer.from(config), read('layer.tar'));
+}
+
+export async function bootComposeSite(undo: Undo, registry: TestRegistry): Promise<ComposeSite> {
+  const lab = await bootLaptop(undo, new LabNetwork(undo, 'public'), { stack: 'blog', images: [] });
+  const server = await lab.addServer('one', 'nginx');
+  registry.scheme = 'none';
+  for (const host of [server, lab.laptop]) await registry.serveIn(host.namespace.prefix);
+  const [image, digest] = [`${registry.host}/postgres:latest`, publish(registry, 'old')];
+  await server.write(`${SERVER_DIRECTORY}/compose.yaml`, siteFile(image, 'proxy', server.address));
+  await server.write(`${SERVER_DIRECTORY}/nginx.conf`, NGINX);
+  const program = join(COMPOSE_DIRECTORY, 'bin/docker-compose');
+  const compose = (...words: readonly string[]): Promise<string> =>
+    server.sh(`cd ${SERVER_DIRECTORY}; exec "$@"`, program, ...words);
+  await compose('up', '-d');
+  await lab.skein('cluster', 'init', `ssh://root@${server.address}`, ...SETUP);
+  const create = 'create table if not exists visits (id int)';
+  await until('Postgres answers', WAIT_MS, () =>
+    server.sh(`docker exec blog-web-1 psql -h db -U postgres -c '${create}'`),
+  );
+  assert.notEqual(publish(registry, 'new'), digest);
+  return { ...lab, server, image, digest, compose };
+}
+
+/** @param web the container that has the uploads, and reaches the database */
+export async function assertVisits(server: SshHost, web: string, ids: readonly number[]) {
+  const script = 'psql -At -h db -U postgres -c "table visits"; cat /uploads/visit-*';
+  const stored = (await server.sh('docker exec "$1" sh -ec "$2"', web, script)).split('\n');
+  const counts = Map.groupBy(stored, Number);
+  assert.notEqual(ids.length, 0);
+  assert.deepEqual(
+    ids.filter((id) => counts.get(id)?.length !== 2),
+    [],
+  );
+}
