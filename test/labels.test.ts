@@ -107,6 +107,7 @@ const NAME_RECORD_KINDS = [
   'src/main/cluster/store/record-kind.ts',
   'src/main/orchestration/control/reserved-kinds.ts',
   'src/main/workloads/volumes/backups/cluster-state.ts',
+  'src/shared/model/data/volume-index.ts',
 ];
 /** The names of secrets, protobuf's package, files, the search domain, and keys in a browser or a thread. */
 const NO_LABEL =
