@@ -37,7 +37,7 @@ test('a word that names nothing is told with what was probably meant', () => {
     ['scale web=2', /did you mean service scale\?$/],
     ['histroy', /did you mean stack history\?$/],
     ['frobnicate', /available commands: alert, /],
-    ['upgrade', /install the new version and restart the nodes/],
+    ['upgrade', /did you mean cluster upgrade\?$/],
     ['task frobnicate', '"frobnicate" is not a command of task; available commands: inspect, ls'],
   ] as const) {
     assert.throws(() => commandWords(typed.split(' ')), { message: text, exitCode: 2 });

@@ -10,10 +10,6 @@ const EQUIVALENTS: ReadonlyMap<string, readonly string[]> = new Map([
   ['status', ['problems', 'stack ps', 'cluster status']],
 ]);
 
-const UPGRADE =
-  'there is no upgrade command: install the new version and restart the nodes one at a time, ' +
-  'managers first; tasks keep running';
-
 const isCommand = (id: string): boolean => Object.hasOwn(COMMANDS, id);
 /** The words that can follow these. */
 function commandsOf(topic: readonly string[]): readonly string[] {
@@ -30,7 +26,6 @@ export function commandWords(typed: readonly string[]): readonly string[] {
     return [...commandWords(typed.slice(1)), ...(second === '' ? [] : ['--help'])];
   if (first.startsWith('-')) return typed;
   if (isCommand(first)) return second === '-h' ? [first, '--help', ...rest] : typed;
-  if (first === 'upgrade') throw new CommandError(UPGRADE, ExitCode.USAGE);
   if (commandsOf([first]).length === 0)
     throw notFound(first, firstWords(), '', suggestionsFor(first));
   return wordsIn([first], typed.slice(1));
