@@ -3,8 +3,9 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { OLDEST_VERSION } from '../src/shared/model/nodes/node-version.ts';
 import { hasCommit, LAST_RELEASE } from './support/old-version.ts';
-import { run } from './support/run.ts';
+import { run, tryRun } from './support/run.ts';
 
 const ROOT = join(import.meta.dirname, '..');
 
@@ -26,6 +27,14 @@ test('LAST_RELEASE is a commit of the last release in the changelog', { skip }, 
     isLastRelease(version, readFileSync(join(ROOT, 'CHANGELOG.md'), 'utf8')),
     `the upgrade tests start from ${version}; set LAST_RELEASE in test/support/old-version.ts to the commit of the last release`,
   );
+});
+
+test('no code is left for a version that is too old to run beside this one', async () => {
+  const { code, stdout } = await tryRun('grep', '-rnF', 'COMPAT(', `${ROOT}/src`, `${ROOT}/proto`);
+  assert.ok(code === 0 || code === 1);
+  const marked = stdout.split('\n').filter(Boolean);
+  const outdated = marked.filter((line) => !line.includes(`COMPAT(${OLDEST_VERSION})`));
+  assert.deepEqual(outdated, [], 'delete this code');
 });
 
 /** Whether version 1.0.0 counts as the last release below these sections. */

@@ -72,7 +72,7 @@ const WEB = Service.create({
 function nodeOf(id: string, hasTunnels = true): Node {
   const plugins = [
     { type: FACTS.runtime, name: 'docker' },
-    { type: FACTS.version, name: '0.7.0' },
+    { type: FACTS.version, name: '0.8.0' },
     { type: FACTS.mesh, name: '7947' },
     { type: FACTS.host, name: id },
     ...(hasTunnels ? [{ type: FACTS.tunnel, name: 'vxlan' }] : []),

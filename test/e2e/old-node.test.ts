@@ -1,11 +1,11 @@
-/** A node before 0.7 fails closed, and the upgrade that `cluster upgrade` prints for it works. */
+/** A node before 0.8 fails closed, and works again with its containers once it is upgraded. */
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { whyNoEngine } from '../support/dockerd.ts';
 import { type Host, Hosts, WAIT_MS } from '../support/hosts.ts';
 import { longTest } from '../support/long.ts';
-import { oldVersion, VERSION_0_6 } from '../support/old-version.ts';
+import { oldVersion, VERSION_0_7 } from '../support/old-version.ts';
 import { tryRun } from '../support/run.ts';
 import { Undo } from '../support/undo.ts';
 import { until } from '../support/until.ts';
@@ -38,10 +38,10 @@ async function lookUp({ engine }: Host, service: string): Promise<string> {
   return engine.inside(id, 'sh', '-c', 'nslookup -type=a tasks.later || true');
 }
 
-longTest('a cluster of version 0.6', { skip: whyNoEngine() }, async (t) => {
+longTest('a cluster of version 0.7', { skip: whyNoEngine() }, async (t) => {
   using undo = new Undo();
-  const entry = oldVersion(VERSION_0_6, undo);
-  if (entry === undefined) return t.skip(`this checkout's history lacks ${VERSION_0_6}`);
+  const entry = oldVersion(VERSION_0_7, undo);
+  if (entry === undefined) return t.skip(`this checkout's history lacks ${VERSION_0_7}`);
   const hosts = await Hosts.start({ undo, entry, names: ['h1', 'h2'], images: false });
   const [h1 = assert.fail(), h2 = assert.fail()] = hosts.all;
   const deploy = (text: string): Promise<string> => {
@@ -60,11 +60,14 @@ longTest('a cluster of version 0.6', { skip: whyNoEngine() }, async (t) => {
   const move = ['volume', 'move', 'app_data', volume?.node === 'h1' ? 'h2' : 'h1'];
   hosts.useCurrentVersion();
 
-  await t.test('[UPG12] cluster upgrade refuses it, and prints the steps', async () => {
-    const { code, stderr } = await hosts.try('cluster', 'upgrade', '--yes');
-    assert.match(stderr, /h1 runs Skein 0\.6\.0[^]*Stop every node[^]*Replace the[^]*Start the/);
-    assert.equal(code, 1);
-  });
+  await t.test(
+    '[UPG12] cluster upgrade refuses it, and names the version to install first',
+    async () => {
+      const { code, stderr } = await hosts.try('cluster', 'upgrade', '--yes');
+      assert.match(stderr, /h1 runs Skein 0\.7\.0[^]*First upgrade the cluster to 0\.8/);
+      assert.equal(code, 1);
+    },
+  );
 
   await t.test('[UPG12] a current leader leaves an old worker only its tasks', async () => {
     await hosts.stopNode(h1);
@@ -73,7 +76,7 @@ longTest('a cluster of version 0.6', { skip: whyNoEngine() }, async (t) => {
       const lines = await oldNodes();
       return lines.length > 0 && lines;
     });
-    assert.match(problem ?? '', /h2.*runs Skein 0\.6\.0/);
+    assert.match(problem ?? '', /h2.*runs Skein 0\.7\.0/);
     t.diagnostic(await deploy(STACK.replace('services:\n', `services:\n${LATER}`)));
     await serves(h1, 'later.test');
     const { code, stderr } = await hosts.try(...move);
@@ -87,10 +90,10 @@ longTest('a cluster of version 0.6', { skip: whyNoEngine() }, async (t) => {
     assert.deepEqual(kept, containers);
   });
 
-  await t.test('[UPG12] the printed steps restart no container', async () => {
+  await t.test('[UPG12] upgrading the old worker restarts no container', async () => {
     const before = await hosts.containers();
-    for (const host of hosts.all) await hosts.stopNode(host);
-    for (const host of hosts.all) await hosts.startNode(host);
+    await hosts.stopNode(h2);
+    await hosts.startNode(h2);
     await serves(h2, 'later.test');
     await serves(h1, 'web.test');
     await until('no node is too old', WAIT_MS, async () => (await oldNodes()).length === 0);

@@ -1,6 +1,7 @@
 /**
  * Stored data and nodes of other versions depend on the numbers and types of `skein.v1`. `pinned.tsv` lists them.
- * `UPDATE=1` adds new rows to it, and never removes or changes one.
+ * `UPDATE=1` adds new rows to it, and never removes or changes one. To remove a field that nothing stores and the last
+ * release does not read, reserve its number and delete its row.
  */
 import assert from 'node:assert/strict';
 import { readFileSync, writeFileSync } from 'node:fs';

@@ -307,7 +307,7 @@ export async function assertHasSavedTables(stateDir: string): Promise<void> {
   const { virtualIps } = NetworkChanges.decode(tables.machines.complete());
   assert.partialDeepStrictEqual(
     virtualIps?.services.flatMap(({ services }) => services),
-    [{ peer: true, singlePeer: true, keepsSource: true }],
+    [{ peer: true, singlePeer: true }],
   );
   assert.partialDeepStrictEqual(RouteChanges.decode(tables.routes.complete()).services, [
     { name: 'starting_web', starting: true },

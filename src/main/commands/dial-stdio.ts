@@ -66,7 +66,7 @@ async function joinAsToken(controlSocket: string, name: string, sshKey: string):
     if (!(error instanceof RpcError)) throw error;
     throw new CommandError(
       error.code === Code.UNIMPLEMENTED
-        ? `cannot connect with token ${name}: ${hostname()} is a worker, is locked, or runs an older version of Skein`
+        ? `cannot connect with token ${name}: ${hostname()} is a worker, or is locked`
         : error.message,
     );
   }

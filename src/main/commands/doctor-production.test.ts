@@ -16,7 +16,7 @@ import {
 import { ListDnsHostsResponse, ListDnsProvidersResponse } from '../../shared/wire/gen/dns.ts';
 import { ListEntryNodesResponse } from '../../shared/wire/gen/edge.ts';
 import { Cluster, Node, Task } from '../../shared/wire/gen/objects.ts';
-import { Problem } from '../../shared/wire/gen/problems.ts';
+import { Problem, ProblemList } from '../../shared/wire/gen/problems.ts';
 import { NodeRole, NodeStatusState, TaskState } from '../../shared/wire/gen/types.ts';
 import { VolumeAbilities, VolumeCaptures } from '../../shared/wire/gen/volume_jobs.ts';
 import {
@@ -83,6 +83,7 @@ async function openCluster(managers = 3, plugins?: readonly Plugin[]) {
           states: socket.store.view((view) => backupStates.all(view).map(({ value }) => value)),
         }),
       }),
+      implement('Problems', { ListProblems: () => ProblemList.create() }),
       implement('Alerts', { ListAlerts: () => ListAlertsResponse.create(outside.alerts) }),
       implement('Dns', {
         ListProviders: () =>

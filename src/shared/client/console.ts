@@ -19,7 +19,7 @@ async function supported<T>(call: Promise<T>): Promise<T> {
     if (!hasCode(error, Code.UNIMPLEMENTED)) throw error;
     throw new ClientError(
       'refused',
-      'cannot manage console logins: this manager or the leader is a Docker Engine or an older version of Skein; upgrade it',
+      'cannot manage console logins: the leader is a Docker Engine; run "skein takeover" first',
       { cause: error },
     );
   }

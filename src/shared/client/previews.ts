@@ -14,7 +14,7 @@ export const inPreview = (stack: string, options: CallOptions = {}): CallOptions
   metadata: { ...options.metadata, [PREVIEW_HEADER]: stack },
 });
 
-/** Ordered by name. Empty if the manager is older than previews. */
+/** Ordered by name. Empty if the leader is a Docker Engine. */
 export const listPreviews = async (
   { previews }: Pick<Cluster, 'previews'>,
   pattern = '',
@@ -32,6 +32,6 @@ export async function hasPreview({ previews }: Cluster, stack: string): Promise<
 
 /** Comes before a deploy's first write, such as the push of an image. */
 export async function claimPreview(cluster: Cluster, stack: string): Promise<void> {
-  await requireFeature(cluster, 'previews', 'managers');
+  await requireFeature(cluster, 'previews');
   await cluster.previews.ClaimPreview({ stack }, inPreview(stack));
 }

@@ -3,7 +3,7 @@ import { Code, unless } from '../rpc/errors.ts';
 import type { Release } from '../wire/gen/releases.ts';
 import type { Cluster } from './cluster.ts';
 
-/** The newest first. Empty if the manager is older than releases. */
+/** The newest first. Empty if the leader is a Docker Engine. */
 export const listReleases = async (
   { releases }: Pick<Cluster, 'releases'>,
   stack: string,

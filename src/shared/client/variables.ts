@@ -1,21 +1,18 @@
 /** The variables that the cluster stores for a stack. */
-import { isPattern } from '../model/previews.ts';
 import type { Definition } from '../model/variables.ts';
 import type { SetVariablesRequest, Variable, VariablesResponse } from '../wire/gen/variables.ts';
 import type { Cluster } from './cluster.ts';
 import { requireFeature } from './features.ts';
 
-const featureFor = (stack: string) => (isPattern(stack) ? 'previews' : 'variables');
-
 /** Without their values. */
 export async function listVariables(cluster: Cluster, stack: string): Promise<readonly Variable[]> {
-  await requireFeature(cluster, featureFor(stack));
+  await requireFeature(cluster, 'variables');
   return (await cluster.variables.ListVariables({ stack })).variables;
 }
 
 /** With their values and templates. Needs an admin or the stack's deployer. */
 export async function fetchVariables(cluster: Cluster, stack: string): Promise<VariablesResponse> {
-  await requireFeature(cluster, featureFor(stack));
+  await requireFeature(cluster, 'variables');
   return await cluster.variables.GetVariables({ stack });
 }
 
@@ -33,11 +30,5 @@ export async function setVariables(
   cluster: Cluster,
   request: Omit<SetVariablesRequest, 'variables'> & { readonly variables: readonly Definition[] },
 ): Promise<void> {
-  if (request.variables.some(({ template }) => template))
-    await requireFeature(cluster, 'variable-references', 'managers');
-  // An older manager may have been elected since that check. It refuses this value, instead of storing an empty one.
-  const variables = request.variables.map((each) =>
-    each.template ? { ...each, value: '\0' } : each,
-  );
-  await cluster.variables.SetVariables({ ...request, variables });
+  await cluster.variables.SetVariables(request);
 }

@@ -16,7 +16,7 @@ const PLAN = `
   const plan = new VirtualIpPlan();
   const earlier = plan.virtualIps.watch();
   const serve = (serviceId, address, state = { isHealthy: true }) => {
-    plan.setService({ serviceId, name: serviceId, address: serviceId, peer: true, singlePeer: true, keepsSource: true });
+    plan.setService({ serviceId, name: serviceId, address: serviceId, peer: true, singlePeer: true });
     plan.setMember(address, { taskId: address, serviceId, names: [], address, ...state });
   };
   const rules = () => {

@@ -19,7 +19,7 @@ export const AWAITED_HEALTHY_LABEL = LABELS.awaitedHealthy.key;
 /** A service label: another service waits for it to complete, so no health check counts. */
 export const AWAITED_COMPLETED_LABEL = LABELS.awaitedCompleted.key;
 
-/** A container label, so that a change reaches the running tasks. Older nodes replace an unhealthy worker without it. */
+/** A container label, so that a change reaches the running tasks. */
 export const UNHEALTHY_LABEL = LABELS.unhealthy.key;
 
 const START_TIMEOUT_MS = 300_000;

@@ -9,7 +9,7 @@ import {
 } from '../../shared/host/peers/http/attempt.ts';
 import type { Load } from '../../shared/host/peers/http/load.ts';
 import {
-  encodeRequest,
+  encodeField,
   PEER_HEADER,
   readFailure,
   readFields,
@@ -94,7 +94,7 @@ class PeerAttempt extends StreamAttempt {
     if (problem !== '') return this.fail('unsent', `cannot connect to the task's node: ${problem}`);
     if (this.isOver) return;
     if (!session.isOpen) return this.fail('unsent', "the task's node has closed the connection");
-    const field = encodeRequest(request);
+    const field = encodeField(request);
     if (field === undefined) return this.fail('invalid', "the request's headers are too large");
     const isComplete = !request.hasBody && request.upgrade === undefined;
     const stream = session.request(

@@ -2,7 +2,6 @@
 import { FEED_REQUESTS } from '../../../src/main/network/mesh/feed-requests.ts';
 import { BUILD_VERSION } from '../../../src/main/version.ts';
 import { FACTS } from '../../../src/shared/model/nodes/facts.ts';
-import { edgeRequest } from '../../../src/shared/model/routes/edge-backends.ts';
 import type { AssignmentsMessage } from '../../../src/shared/wire/gen/dispatcher.ts';
 import { Node } from '../../../src/shared/wire/gen/objects.ts';
 import { SERVICES } from '../../../src/shared/wire/gen/services.ts';
@@ -71,7 +70,7 @@ export class Worker {
     this.#call(Routes.Watch, FEED_REQUESTS.Watch);
     this.#call(Routes.WatchNeighbours, FEED_REQUESTS.WatchNeighbours);
     this.#call(Routes.WatchNetworks, FEED_REQUESTS.WatchNetworks);
-    this.#call(Edge.Watch, edgeRequest(true));
+    this.#call(Edge.Watch, { listens: true });
     this.#call(NodeVolumes.WatchOrders, {});
     this.#call(VolumeJobs.WatchJobs, {});
     this.#call(NodeVolumes.Report, {});

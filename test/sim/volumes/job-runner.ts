@@ -67,7 +67,6 @@ export class JobRunner {
   abilities = VolumeAbilities.create({
     hasRsync: true,
     hasRestic: true,
-    verifiesCopies: true,
     freeBytes: 2 ** 40,
     port: 7947,
   });

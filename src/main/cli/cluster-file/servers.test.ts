@@ -135,12 +135,16 @@ test('a changed label and a formatted device are dangerous', () => {
 test('[CFL7] only a version in the file upgrades, and none downgrades', () => {
   const top = `skein: ${manifest.version}`;
   assert.match(
-    planFor(SAME, 'role: worker', { version: '0.3.0' }).changes,
-    /^note +version: 0.3.0/,
+    planFor(SAME, 'role: worker', { version: '0.8.0-rc.1' }).changes,
+    /^note +version: 0.8.0-rc.1/,
   );
   assert.match(
-    planFor(SAME, 'role: worker', { version: '0.3.0', top }).changes,
+    planFor(SAME, 'role: worker', { version: '0.8.0-rc.1', top }).changes,
     /^change +version/,
+  );
+  assert.throws(
+    () => planFor(SAME, 'role: worker', { version: '0.7.0', top }),
+    /First upgrade the cluster to 0\.8/,
   );
   assert.doesNotMatch(planFor(SAME, 'role: worker', { top }).changes, /version/);
   assert.throws(

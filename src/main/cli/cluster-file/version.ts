@@ -8,7 +8,7 @@ import { CommandError } from '../command-error.ts';
 import { isOlderNumber } from '../hosts/build.ts';
 import { Locator } from '../hosts/locate.ts';
 import { backUpOnManagers } from '../hosts/upgrade-backup.ts';
-import { planUpgrade } from '../hosts/upgrade-plan.ts';
+import { planUpgrade, refuseOldNodes } from '../hosts/upgrade-plan.ts';
 import { Upgrade } from '../hosts/upgrade.ts';
 import { timeoutMsOf } from '../rollout/wait.ts';
 import { Builds } from '../setup/builds.ts';
@@ -19,7 +19,7 @@ import type { Survey } from './survey.ts';
 
 const subject = 'version';
 
-/** @param wanted this command's version, or undefined if the file names none @throws CommandError for a downgrade */
+/** @param wanted this command's version, or undefined if the file names none @throws CommandError for a downgrade, or a node that is too old */
 export function versionItems(
   wanted: string | undefined,
   { members, blank }: Survey,
@@ -40,7 +40,8 @@ export function versionItems(
     const detail = `${found} stays, and this command installs ${version}; "skein: ${version}" would give all servers that version`;
     return blank.length === 0 ? [] : [{ kind: 'note', subject, detail }];
   }
-  if (versions.some((each) => each !== OLDER_VERSION && isOlderNumber(wanted, each))) {
+  refuseOldNodes(nodes);
+  if (versions.some((each) => isOlderNumber(wanted, each))) {
     throw new CommandError(
       `cannot downgrade to ${wanted}: the cluster runs ${found}; use the newer version of Skein and of the file`,
     );

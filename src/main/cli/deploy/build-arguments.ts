@@ -36,7 +36,7 @@ export async function argumentDangers(
   builds: readonly Build[],
   { stack, number }: Release,
 ): Promise<readonly Finding[]> {
-  // An older leader has recorded none, and a viewer, who may not ask, can only make a dry run.
+  // A Docker Engine as leader has recorded none, and a viewer, who may not ask, can only make a dry run.
   const listed = await ifOffered(releases.ListBuildArguments({ stack, number }));
   return builds.flatMap((build) => {
     const values = valuesOf(build);

@@ -32,7 +32,7 @@ export async function claimIfAccepted(
 ): Promise<void> {
   const stack = files.owner.value;
   if (!(await hasPreview(cluster, stack))) {
-    await requireFeature(cluster, 'previews', 'managers');
+    await requireFeature(cluster, 'previews');
     const { plan } = await planStack(
       cluster,
       withoutBuilds(await limitedTo(cluster, files, flags.service ?? [])),

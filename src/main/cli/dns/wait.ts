@@ -34,8 +34,7 @@ export async function recordFailures(
       all.every(({ status }) => status !== 'pending'),
     ),
   );
-  if (hosts === undefined)
-    return ['cannot check the DNS records: this manager runs an older version of Skein'];
+  if (hosts === undefined) return ['cannot check the DNS records: the leader is a Docker Engine'];
   return hosts
     .filter(({ status, error }) => error !== '' || (status === 'pending' && !detach))
     .map((each) => `cannot update the DNS records of ${each.host}: ${causeOf(each)}`);

@@ -136,7 +136,7 @@ export class FileRun {
   async #filesFor(stored: Service): Promise<Files | string> {
     const need = { feature: 'compose-defaults', of: 'leader' } as const;
     if (featureRefusal([need], await managerFeatures(this.#cluster)) !== undefined)
-      return 'the leader runs an older version';
+      return 'the leader is a Docker Engine';
     if (stackOf(stored) === undefined) return 'the service belongs to no stack';
     let files: Files;
     try {

@@ -4,7 +4,6 @@ import { BUILD_VERSION, versionLine } from '../../version.ts';
 import { buildOf, isOlder } from './build.ts';
 
 const IN_ORDER = [
-  'skein/0.1.0 linux-x64 node-v26.1.0',
   'skein/0.1.0 linux-x64 node-v26.1.0 state-1 commit-ffffffff 2026-01-02T03:04:05Z',
   'skein/0.1.0 linux-x64 node-v26.1.0 state-1 commit-00000000.dirty-ab12 2026-01-02T03:04:06Z',
   'skein/0.2.0-rc.1 linux-x64 node-v26.1.0 state-1',
@@ -17,10 +16,10 @@ test('[UPG8] builds are ordered by their number, and then by the time of their c
   for (const [i, a] of builds.entries())
     for (const [j, b] of builds.entries()) assert.equal(isOlder(a, b), i < j, `${i} ${j}`);
   assert.deepEqual(
-    builds.slice(0, 3).map(({ reported }) => reported),
-    ['older', '0.1.0+ffffffff', '0.1.0+00000000.dirty-ab12'],
+    builds.slice(0, 2).map(({ version }) => version),
+    ['0.1.0+ffffffff', '0.1.0+00000000.dirty-ab12'],
   );
-  assert.equal(buildOf(versionLine())?.reported, BUILD_VERSION);
+  assert.equal(buildOf(versionLine())?.version, BUILD_VERSION);
 });
 
 test('a line that is damaged at any position gives a plain version or none', () => {

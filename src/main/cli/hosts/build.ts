@@ -1,12 +1,9 @@
 /** A build of Skein, as its `--version` describes it. */
-import { OLDER_VERSION } from '../../../shared/model/nodes/node-version.ts';
 
 export type Build = {
   readonly number: string;
   /** The number, with the commit if the build names one. */
   readonly version: string;
-  /** What `nodeVersion` returns for a node that runs it. */
-  readonly reported: string;
   /** Builds of one generation can start on each other's state directories. */
   readonly generation: number;
   readonly committedAt: string | undefined;
@@ -19,8 +16,7 @@ export function buildOf(line: string): Build | undefined {
   const state = / state-(\d+)/.exec(line)?.[1];
   const [, commit, committedAt] = / commit-([\w.-]+) ([\dT:-]+Z)/.exec(line) ?? [];
   const version = commit === undefined ? number : `${number}+${commit}`;
-  const reported = state === undefined ? OLDER_VERSION : version;
-  return { number, version, reported, generation: Number(state ?? 1), committedAt };
+  return { number, version, generation: Number(state ?? 1), committedAt };
 }
 
 /** A pre-release sorts before its release. */
@@ -32,6 +28,5 @@ export const isOlderNumber = (a: string, b: string): boolean => sortKey(a) < sor
 /** False if the order is unknown. */
 export function isOlder(a: Build, b: Build): boolean {
   if (a.number !== b.number) return isOlderNumber(a.number, b.number);
-  if (a.reported === OLDER_VERSION) return b.reported !== OLDER_VERSION;
   return a.committedAt !== undefined && a.committedAt < (b.committedAt ?? '');
 }

@@ -20,11 +20,11 @@ function nodeOf(id: string, version: string, state: NodeStatusState = NodeStatus
   return Node.create({ id, status: { state }, description: { hostname: id, engine: { plugins } } });
 }
 
-test('[UPG12] a node before 0.7 is refused with the steps that work, unless it is down', () => {
-  const current = nodeOf('a', '0.7.0+85c98924');
+test('[UPG12] a node before 0.8 must first be upgraded to 0.8, unless it is down', () => {
+  const current = nodeOf('a', '0.8.0+eb607663');
   assert.throws(
-    () => refuseOldNodes([current, nodeOf('b', '0.6.0')]),
-    /b runs Skein 0\.6\.0.*\n.*Stop every node.*\n.*Replace the binary.*\n.*Start the managers/,
+    () => refuseOldNodes([current, nodeOf('b', '0.7.0')]),
+    /b runs Skein 0\.7\.0.*\nFirst upgrade the cluster to 0\.8,/,
   );
-  refuseOldNodes([current, nodeOf('b', '0.6.0', NodeStatusState.DOWN)]);
+  refuseOldNodes([current, nodeOf('b', '0.7.0', NodeStatusState.DOWN)]);
 });

@@ -2,7 +2,7 @@
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import { nodeName } from '../../../shared/client/diagnosis/diagnosis.ts';
 import { factOf, FACTS } from '../../../shared/model/nodes/facts.ts';
-import { isTooOld, nodeVersion } from '../../../shared/model/nodes/node-version.ts';
+import { isTooOld, nodeVersion, OLDEST_VERSION } from '../../../shared/model/nodes/node-version.ts';
 import { isReady } from '../../../shared/model/states.ts';
 import { unlockKeyText } from '../../../shared/model/unlock-key.ts';
 import { RpcError } from '../../../shared/rpc/errors.ts';
@@ -109,7 +109,7 @@ export class Upgrade {
       );
     if (isTooOld(next.build.number))
       throw refusal(
-        'a version before 0.7 cannot work beside later ones; to downgrade, restore a backup (docs/operate/upgrade.md)',
+        `a version before ${OLDEST_VERSION} cannot work beside this one; to downgrade, restore a backup (docs/operate/upgrade.md)`,
       );
     if (isOlder(next.build, installed.build) && !this.#options.allowsDowngrade)
       throw refusal('it is older; use a newer package, or --allow-downgrade');
@@ -163,7 +163,7 @@ export class Upgrade {
       if (why !== undefined) return why;
       const current = health.nodes.find(({ id }) => id === node.id) ?? node;
       const version = nodeVersion(current);
-      if (version !== build.reported) return `the node reports the version "${version}"`;
+      if (version !== build.version) return `the node reports the version "${version}"`;
       const fault = factOf(current, FACTS.trafficFault);
       if (fault !== undefined && factOf(node, FACTS.trafficFault) === undefined) return fault;
       // The leader keeps the report of the previous process until the new one sends its own.

@@ -54,7 +54,7 @@ const volumeNameOf = (stack: string, { name }: Named): string => `${stack}_${vol
 export class StoredBinds {
   readonly stack: string;
   readonly files: readonly StoredFile[];
-  /** Older managers refuse the labels of single files from a deployer. */
+  /** False under a Docker Engine as leader, which would ignore the labels of single files. */
   readonly acceptsFileLabels: boolean;
   /** The stack's services in the cluster, by name. */
   readonly #containers: ReadonlyMap<string, ContainerSpec>;

@@ -8,7 +8,6 @@ import { RpcError } from '../../../shared/rpc/errors.ts';
 import type { Wait } from '../../../shared/client/nodes/roles.ts';
 import { CommandError, ExitCode } from '../command-error.ts';
 import { NoManagerError, withCluster } from '../connection.ts';
-import { requireOfSkeinManagers } from '../../../shared/client/features.ts';
 import { lagging } from './core/in-step.ts';
 import { type Journey, nameOf } from './journey.ts';
 import { planHandover } from './socket-handover.ts';
@@ -97,7 +96,6 @@ export async function demoteEngines(journey: Journey, force: boolean): Promise<v
   const engines = await journey.managers('engine');
   const ids = engines.map(({ id }) => id);
   if (ids.length === 0) return;
-  await requireOfSkeinManagers(journey.cluster, 'former-managers');
   // A Docker leader ignores the label, and would evict the tasks of each engine that is demoted.
   await journey.untilSkeinLeads();
   await planHandover(journey, force);

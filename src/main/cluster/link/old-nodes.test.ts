@@ -26,13 +26,13 @@ function refusedTo(version: string | undefined): string[] {
 const versionWith = (type: string): string | undefined =>
   nodeVersion(Node.create({ description: { engine: { plugins: [{ type, name: 'docker' }] } } }));
 
-test('[UPG12] a version before 0.7 gets no feed, also if it is too old to report its number', () => {
-  for (const version of ['0.2.0', '0.6.0+325d29ed', versionWith(FACTS.runtime)])
+test('[UPG12] a version before 0.8 gets no feed, also if it is too old to report its number', () => {
+  for (const version of ['0.2.0', '0.7.0+85c98924', versionWith(FACTS.runtime)])
     assert.deepEqual(refusedTo(version), ['WatchJobs'], version);
 });
 
 test('[UPG12] later versions, development builds and Docker Engines get their feeds', () => {
-  const later = ['0.7.0', '0.7.0-rc.1', '0.7.0+old', '0.10.0', '0.60.1', '1.0.6', '10.6.0'];
+  const later = ['0.8.0', '0.8.0-rc.1', '0.8.0+old', '0.10.0', '0.60.1', '1.0.6', '10.6.0'];
   for (const version of [...later, BUILD_VERSION, '0.0.0-dev', versionWith('Network')])
     assert.deepEqual(refusedTo(version), [], version);
 });

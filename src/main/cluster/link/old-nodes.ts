@@ -1,5 +1,5 @@
 /**
- * Keeps the leader's feeds from nodes before 0.7 (UPG12). Such a node would misread them without any error: it might
+ * Keeps the leader's feeds from nodes that are too old (UPG12). Such a node could misread them without any error: it might
  * serve a protected route without its password, or make a copy that counts as verified.
  *
  * Its session and its volume leases are not refused, because the leader would then replace its tasks.

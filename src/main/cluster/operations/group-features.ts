@@ -1,5 +1,5 @@
 /** The features of every manager in the raft group, asked for on demand. */
-import { FEATURE_NAMES } from '../../../shared/model/features.ts';
+import { ANNOUNCED_FEATURES, FEATURE_NAMES } from '../../../shared/model/features.ts';
 import { ManagerFeatures } from '../../../shared/wire/gen/operations.ts';
 import type { RaftMember } from '../../../shared/wire/gen/raft.ts';
 import type { Channel } from '../rpc/client.ts';
@@ -39,7 +39,7 @@ export class GroupFeatures {
 
   /** This manager. */
   own(): ManagerFeatures {
-    return this.#describe(this.#options.nodeId, { features: FEATURE_NAMES });
+    return this.#describe(this.#options.nodeId, { features: ANNOUNCED_FEATURES });
   }
 
   /** This manager, then the others. Never rejects: a manager that does not respond has an `error`. */

@@ -21,7 +21,7 @@ export class BackupAfterRestoreCommand extends ClientCommand {
   async run(): Promise<void> {
     const { args, flags } = await this.parse(BackupAfterRestoreCommand);
     await withCluster(flags.socket, async (cluster) => {
-      await requireFeature(cluster, 'backup-guards');
+      await requireFeature(cluster, 'backups');
       const { id, name } = await findTrackedVolume(cluster, args.volume, 'finish the restore of');
       await cluster.backups.FinishRestore({ recordId: id, skip: flags.skip });
       this.print(`${flags.skip ? 'Skipped' : 'Ran'} the after_restore command of volume ${name}.`);

@@ -62,7 +62,7 @@ export class BackupLsCommand extends ClientCommand {
       flags.socket,
       async (cluster): Promise<Listing> => {
         if (args.volume === undefined) {
-          await requireFeature(cluster, 'backup-guards');
+          await requireFeature(cluster, 'backups');
           return cluster.backups.ListBackups({ target: flags.target ?? '' });
         }
         const ofStack = await listOfStack(cluster, args.volume, flags.target ?? '');

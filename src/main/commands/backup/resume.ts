@@ -24,7 +24,7 @@ export class BackupResumeCommand extends ClientCommand {
     const { targets, resumedHeartbeats, hadUnknownBackups, resumedServices } = await withCluster(
       flags.socket,
       async (cluster) => {
-        await requireFeature(cluster, 'backup-guards');
+        await requireFeature(cluster, 'backups');
         const names = (await listTokens(cluster))
           .filter((token) => token.isHeld && !isExpired(token, cluster.clock.nowMs()))
           .map(({ name }) => name);

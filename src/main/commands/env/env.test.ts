@@ -1,11 +1,8 @@
 /** The commands of `skein env`. */
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { FEATURE_NAMES } from '../../../shared/model/features.ts';
 import { VARIABLES_BYTES_MAX } from '../../../shared/model/variables.ts';
 import { expanded } from '../../../shared/stack/variable-references.ts';
-import { ManagerFeatures } from '../../../shared/wire/gen/operations.ts';
-import { StoredVariables } from '../../../shared/wire/gen/variables.ts';
 import { connect } from '../../api.ts';
 import {
   type ControlSocketOptions,
@@ -262,30 +259,13 @@ test('[ENV26] a line of a key is not taken for a name', async (t) => {
   assert.deepEqual(stored(), { 'a.b-c[0]': '1', 'Logging:Level': '2', Ä_1: '3' });
 });
 
-test('[ENV25] an older manager neither gets a reference nor can read one', async (t) => {
-  const { env, store, socket } = await open(t);
-  const decoded = () => {
-    const secret = store.view((view) => view.secrets.byNamePrefix('com.skein.variables/'))[0];
-    return StoredVariables.decode(secret?.spec.data ?? assert.fail());
-  };
+test('a list of variables has neither values nor references', async (t) => {
+  const { env, socket } = await open(t);
   await env('import', YES, "A='$B'\nB=$A");
-  assert.throws(decoded, /invalid tag/);
   using cluster = connect(socket);
   const { variables } = await cluster.variables.ListVariables({ stack: 'shop' });
   assert.deepEqual(
     variables.map(({ value, template }) => value + template),
     ['', ''],
   );
-  await env('rm', ['--yes', 'B']);
-  assert.equal(decoded().variables[0]?.value, '$B');
-
-  const features = FEATURE_NAMES.filter((name) => name !== 'variable-references');
-  const managers = [
-    ManagerFeatures.create({ name: 'new', leader: true, features: FEATURE_NAMES }),
-    ManagerFeatures.create({ name: 'old', features }),
-  ];
-  const mixed = await open(t, { operations: { ListFeatures: () => ({ managers }) } });
-  await assert.rejects(mixed.env('import', YES, 'A=1\nB=$A'), /manager old runs an older version/);
-  await mixed.env('import', YES, "A=1\nB='$A'");
-  assert.deepEqual(mixed.stored(), { A: '1', B: '$A' });
 });

@@ -24,7 +24,7 @@ export class NodeAcceptDiskCommand extends ClientCommand {
       const call = disks.AcceptDisk({ nodeId: id, address: args.address });
       if ((await unless(Code.UNIMPLEMENTED, call)) === undefined) {
         throw new CommandError(
-          'cannot accept the disk: a manager runs an older version or Docker Engine; upgrade the managers',
+          'cannot accept the disk: the leader is a Docker Engine; run "skein takeover" first',
         );
       }
       this.print(id);

@@ -513,13 +513,13 @@ test("[PRV2] a node's own volume keeps a name from becoming a preview, but one w
   assert.deepEqual([lab.onDisk(), lab.stored()], [['shop-pr-1_cache'], []]);
 });
 
-test('[VAPI72] under an older leader, stack rm --volumes changes nothing', async () => {
+test('[VAPI72] under a Docker Engine as leader, stack rm --volumes changes nothing', async () => {
   await using old = await openControlSocket({ hasVolumes: false });
   const spec = { annotations: { name: 'shop_web', labels: labelsOf('shop') } };
   await old.store.update((tx) => tx.services.create(Service.create({ id: 'web', spec })));
   await assert.rejects(
     run('stack:rm', ['--volumes', '-y', 'shop'], new FakeTerminal(), old),
-    /older version/,
+    /the leader is a Docker Engine/,
   );
   assert.ok(old.store.view((view) => view.services.get('web')));
 });

@@ -22,7 +22,7 @@ import { hasComposeDefaults } from '../../../shared/model/compose-defaults.ts';
 import { engineOutageOf } from '../../../shared/model/nodes/engine-outage.ts';
 import { isPublicListener } from '../../../shared/model/networks/public-addresses.ts';
 import { printable } from '../../../shared/restic/output.ts';
-import { isLoopback, KEEPS_SOURCE } from '../../../shared/model/nodes/engines.ts';
+import { isLoopback } from '../../../shared/model/nodes/engines.ts';
 import { Task } from '../../../shared/wire/gen/objects.ts';
 import {
   type NodeDescription,
@@ -265,7 +265,7 @@ export class NodeMesh {
       // Used by the next description: the self-test must not delay the node's start.
       void programStatus('nft').then((status) => (this.#nftTrial = status.problem));
       if (hasBridges && canServeVirtualIps)
-        plugins.push({ type: FACTS.virtualIp, name: 'nftables' }, KEEPS_SOURCE);
+        plugins.push({ type: FACTS.virtualIp, name: 'nftables' });
       if (problem !== '') plugins.push({ type: FACTS.nftablesError, name: printable(problem) });
     }
     const { resolverProblem } = this.#thread;

@@ -218,13 +218,13 @@ test('[AWAY10] a node tells only a manager whether a process is in a container',
   assert.equal(headers?.[':status'], 403);
 });
 
-test('[UPG12] a node before 0.7 gets no tables while its daemon is away', async (t) => {
+test('[UPG12] a node before 0.8 gets no tables while its daemon is away', async (t) => {
   const { store, pusher } = await setUp(t, false);
   skipAhead(t);
   await store.update((tx) => {
     const node = tx.nodes.get('entry') ?? assert.fail();
     const plugins = node.description?.engine?.plugins.map((each) =>
-      each.type === FACTS.version ? { ...each, name: '0.6.0' } : each,
+      each.type === FACTS.version ? { ...each, name: '0.7.0' } : each,
     );
     tx.nodes.update({ ...node, description: NodeDescription.create({ engine: { plugins } }) });
   });

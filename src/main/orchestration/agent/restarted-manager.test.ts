@@ -10,12 +10,6 @@ const current: Pacing = (windowMs, randBelow) => {
   return (attemptMs) => backoff.next(randBelow, 1, attemptMs);
 };
 
-/** Version 0.7 waits for a whole window after each attempt. */
-const older: Pacing = (windowMs, randBelow) => {
-  let failures = 0;
-  return () => (failures++ === 0 ? randBelow(windowMs) : windowMs);
-};
-
 /** A Docker Engine has the same backoff, and no window. */
 const engine: Pacing = (_, randBelow) => current(0, randBelow);
 
@@ -34,12 +28,12 @@ for (const [manager, loadMs] of [
   });
 }
 
-test('[AGT18] [HBT8] nodes of version 0.7 and Docker Engines return beside the others, also to a slower manager', () => {
+test('[AGT18] [HBT8] Docker Engines return beside the others, also to a slower manager', () => {
   const slower = { loadMs: 30_000, controllersMs: 16_000, sessionMs: 8 };
   const { backMs, down } = playRestart({
     ...MILLION,
     ...slower,
-    pacings: [current, older, engine],
+    pacings: [current, engine],
   });
   assert.ok(backMs < Infinity);
   assert.equal(down, 0);

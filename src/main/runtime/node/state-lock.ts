@@ -12,8 +12,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { codeOf, isDiskFull } from '../../../shared/kit/why.ts';
 import { diskError } from '../../base/kit/disk-error.ts';
 import type { Log } from '../../log.ts';
-import { LOCK_PREFIX, LOCK_SUFFIX } from '../../network/traffic/protocol.ts';
 
+const LOCK_PREFIX = 'lock-';
 /** A listener replies with its state and its PID. */
 const WANTS = 'wants';
 const HELD = 'held';
@@ -73,7 +73,7 @@ export async function lockStateDir(stateDir: string, log: Log): Promise<AsyncDis
   const directory = await open(stateDir, 'r');
   // A socket's path has 107 bytes at most, and the directory's may be longer.
   const within = (name: string): string => `/proc/self/fd/${directory.fd}/${name}`;
-  const mine = `${LOCK_PREFIX}${randomBytes(6).toString('hex')}${LOCK_SUFFIX}`;
+  const mine = `${LOCK_PREFIX}${randomBytes(6).toString('hex')}`;
   let state: string = WANTS;
   const server = net.createServer((socket) => {
     socket.on('error', () => undefined); // the client may hang up early

@@ -21,8 +21,6 @@ export type PreviewsContext = {
   /** With the leader's clock. */
   readonly env: Pick<Env, 'nowMs' | 'newId'>;
   readonly nodes: Pick<NodeVolumes, 'named' | 'namesOfStack'>;
-  /** @throws RpcError if a manager that may lead does not know previews */
-  readonly requirePreviews: () => Promise<void>;
 };
 
 const recordsOf = (view: View, pattern: string): PreviewRecord[] =>
@@ -82,7 +80,6 @@ export async function claimPreview(
     );
   }
   const refusal = (cause: string) => failedPrecondition(`cannot create preview ${stack}: ${cause}`);
-  await context.requirePreviews();
   await store.update((tx) => {
     if (isPreview(tx, stack)) return;
     const parts = new Set(ordinaryParts(tx, stack, env.nowMs()));

@@ -26,8 +26,6 @@ const NAME_RULE = 'up to 64 letters, digits, "-", "_" and ".", starting with a l
 type Context = {
   readonly store: Store;
   readonly nowMs: () => number;
-  /** @throws RpcError if a manager that may lead does not know previews */
-  readonly requirePreviews: () => Promise<void>;
 };
 
 const isAmong = (names: readonly string[], name: string): boolean => names.includes(name);
@@ -98,14 +96,13 @@ function remove(tx: Transaction, name: string): void {
 }
 
 async function create(
-  { store, nowMs, requirePreviews }: Context,
+  { store, nowMs }: Context,
   request: CreateTokenRequest,
   { replaces = false } = {},
 ): Promise<CreateTokenResponse> {
   const problem = tokenProblem(request);
   if (problem !== undefined) throw invalidArgument(`cannot create token: ${problem}`);
   const { name, role, allow, stack, lifetime, sshKey, hosts, imagesFrom } = request;
-  if (isPattern(stack)) await requirePreviews();
   const bearer = newBearer();
   const now = nowMs();
   const settings = {

@@ -97,7 +97,7 @@ export class Collector implements Disposable {
       const name = this.#sources.store.view(nodeNames)(nodeId);
       const cause =
         error.code === Code.UNIMPLEMENTED
-          ? 'is a Docker Engine or runs an older version of Skein'
+          ? 'is a Docker Engine'
           : `did not answer: ${error.message}`;
       throw refusal(Code.UNAVAILABLE, `manager ${name} ${cause}`);
     }

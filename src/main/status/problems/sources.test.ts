@@ -123,7 +123,7 @@ class Lab extends LeaderLab {
         plugins: [
           { type: 'Mesh', name: '7947' },
           { type: 'Runtime', name: 'docker' },
-          { type: 'Skein', name: '0.7.0' },
+          { type: 'Skein', name: '0.8.0' },
         ],
       },
     };

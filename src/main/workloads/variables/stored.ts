@@ -5,17 +5,9 @@ import { SecretKind } from '../../cluster/store/secret-kind.ts';
 import type { View } from '../../cluster/store/view.ts';
 import { stackKey } from '../releases/stored.ts';
 
-/**
- * A manager that does not know templates would serve their values as empty, and drop them with its next change. So a
- * record that has one begins with a zero byte, with which no message can begin, and all calls to that manager fail.
- */
+/** In version 0.8, a record with a template began with a zero byte, with which no message can begin. */
 export const VARIABLES_CODEC: Codec<StoredVariables> = {
   ...StoredVariables,
-  encode: (record) => {
-    const bytes = StoredVariables.encode(record);
-    const hasTemplate = record.variables.some(({ template }) => template !== '');
-    return hasTemplate ? Buffer.concat([Uint8Array.of(0), bytes]) : bytes;
-  },
   decode: (bytes) => StoredVariables.decode(bytes.subarray(bytes[0] === 0 ? 1 : 0)),
 };
 

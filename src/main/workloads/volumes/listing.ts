@@ -43,7 +43,7 @@ import { anonymousMounts } from './node-data/kept-volumes.ts';
 
 type SizeOf = (nodeId: string, name: string) => VolumeSize | undefined;
 
-/** Each volume's own bytes, from the node that does the work. A node of version 0.8 reports only their sum. */
+/** Each volume's own bytes, from the node that does the work. */
 export function progressIn(
   view: View,
   reports: JobReports,
@@ -57,6 +57,7 @@ export function progressIn(
     const job = operation
       ? of(operation.source ?? operation.target, stepJobId(operation))
       : (of(record?.home, backupJobId(id)) ?? (drill && of(drill.place, drill.id)));
+    // COMPAT(0.8): A node of that version reports only the sum of a job's volumes.
     if (job === undefined || Object.keys(job.volumes).length === 0) return job;
     return { ...job, bytes: 0, totalBytes: 0, ...job.volumes[id], volumes: {} };
   };

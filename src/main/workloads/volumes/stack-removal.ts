@@ -215,7 +215,6 @@ class StackRemoval {
       const node = store.view((view) => view.nodes.get(copy.nodeId));
       if (node === undefined) continue;
       const file = `written file ${store.view((view) => copyText(view, copy))}`;
-      // A node of version 0.7 would take the order for one to delete a volume.
       if (!hasMountAbility(node, 'file-copies')) {
         this.#notes.push(`${file} stays: the node cannot delete it`);
         continue;

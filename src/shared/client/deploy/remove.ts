@@ -41,7 +41,7 @@ export async function planDataRemoval(
   if (plan !== undefined) return plan;
   throw new ClientError(
     'refused',
-    `cannot remove the volumes of stack ${stack}: a manager is a Docker Engine or runs an older version of Skein. Upgrade it, or omit --volumes and use "skein volume rm"`,
+    `cannot remove the volumes of stack ${stack}: the leader is a Docker Engine. Run "skein takeover", or omit --volumes and use "skein volume rm"`,
   );
 }
 

@@ -20,7 +20,7 @@ function causeOf(node: Node): string {
   if (error !== undefined) return error;
   return hasFact(node, FACTS.tunnel)
     ? 'this version of Skein does not report why, so upgrade it or read its log'
-    : "Skein cannot manage the bridges of the node's Docker Engine, or is an older version";
+    : "Skein cannot manage the bridges of the node's Docker Engine";
 }
 
 function messageFor(nodes: readonly Node[]): string {

@@ -1,5 +1,5 @@
 /** Alerts: webhooks that receive the cluster's problems. */
-import { alertFeature, type AlertType } from '../../model/monitoring/alerts.ts';
+import type { AlertType } from '../../model/monitoring/alerts.ts';
 import { durationOf } from '../../model/time.ts';
 import { Code, hasCode } from '../../rpc/errors.ts';
 import type { AddAlertResponse, Alert, AlertStatus } from '../../wire/gen/alerts.ts';
@@ -19,7 +19,7 @@ export type AlertOptions = {
   readonly heartbeatMs?: number | undefined;
 };
 
-/** If a manager does not know the call, the error says which one to upgrade. */
+/** If the leader does not know the call, the error says why. */
 async function explained<T>(cluster: Cluster, call: Promise<T>): Promise<T> {
   try {
     return await call;
@@ -34,7 +34,7 @@ export async function addAlert(
   cluster: Cluster,
   { afterMs, heartbeatMs, ...settings }: AlertOptions,
 ): Promise<AddAlertResponse> {
-  await requireFeature(cluster, alertFeature(settings.type), 'managers');
+  await requireFeature(cluster, 'alerts', 'managers');
   return await cluster.alerts.AddAlert({
     ...settings,
     after: afterMs === undefined ? undefined : durationOf(afterMs),

@@ -193,7 +193,7 @@ export async function equipNodes(
   await requireFeature(cluster, 'companions');
   // That check passes while the manager does not know the leader, as right after it has joined.
   if ((await unless(Code.UNIMPLEMENTED, cluster.companions.ListCompanions({}))) === undefined) {
-    const text = 'the leader does not support companions; run "skein takeover", or upgrade it';
+    const text = 'the leader does not support companions; run "skein takeover"';
     throw new ClientError('refused', text);
   }
   const nodes = await selected(control, selection);

@@ -21,7 +21,7 @@ const RUNS_BY_STATUS: Readonly<Record<number, boolean>> = { 200: true, 410: fals
 
 type Response = IncomingHttpHeaders & IncomingHttpStatusHeader;
 
-/** Undefined unless the node answers in time, which one of version 0.7 never does. */
+/** Undefined unless the node answers in time. */
 export async function askAbout(
   session: PeerSession,
   { containerId, pid }: Container,

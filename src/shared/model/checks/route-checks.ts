@@ -15,7 +15,6 @@ import {
 import { isAddressHost, parseRoute, type Route } from '../routes/route-syntax.ts';
 import { invalid, type Problems } from './problem.ts';
 import { isProtected, optionsProblem } from '../routes/route-options.ts';
-import { isDeadEnd } from '../routes/route-fallbacks.ts';
 
 const PATH = ['annotations', 'labels'];
 
@@ -33,7 +32,6 @@ const routesIn = ({ annotations }: ServiceSpec): readonly Route[] =>
 /** Options that contradict each other. */
 export function routeProblem(route: Route): string | undefined {
   const { host, tls, redirect, weight, port } = route;
-  if (isDeadEnd(route)) return 'an older client has dropped its options; upgrade the client';
   if (isAddressHost(host) && tls !== 'off')
     return 'an IP address gets no certificate; use a host name, or tls=off';
   if (isAddressHost(host) && route.dns !== undefined) return 'an IP address has no DNS records';

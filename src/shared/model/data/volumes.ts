@@ -65,10 +65,7 @@ export const FORMER_SUFFIX = '-former';
 /** The directory on a volume's home in which it is captured. */
 export const mirrorDirectory = (recordId: string): string => `capture-${recordId}`;
 
-/**
- * The name that a discard job uses for the capture directory. An older node does not know it, and so cannot delete a
- * directory that a backup is reading.
- */
+/** The name that a discard job uses for the capture directory. */
 export const MIRROR_DISCARD = 'mirror';
 
 /** The parts of a volume's settings, which are replaced separately: by their keys in files, and their fields. */

@@ -12,10 +12,6 @@ export const isAlertType = (text: string): text is AlertType =>
 /** A monitor gets only heartbeats, by default at this interval. */
 export const MONITOR_HEARTBEAT_MS = 60_000;
 
-/** The feature that every manager needs for an alert of this type. */
-export const alertFeature = (type: string | undefined): 'alerts' | 'monitor-alerts' =>
-  type === 'monitor' ? 'monitor-alerts' : 'alerts';
-
 export const ALERT_URL_LENGTH_MAX = 2048;
 
 export const MUTE_DAYS_MAX = 30;

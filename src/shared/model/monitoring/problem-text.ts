@@ -13,7 +13,7 @@ export function namesText(names: readonly string[], max = NAMES_MAX): string {
   return all.slice(0, max).join(', ') + more;
 }
 
-/** One for each cause. A manager of version 0.7 sends only the whole. */
+/** One for each cause. Version 0.7 has stored only the whole. */
 export const partsOf = (outage: SiteOutage): readonly SiteOutage[] =>
   outage.parts.length > 0 ? outage.parts : [outage];
 

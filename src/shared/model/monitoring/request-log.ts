@@ -114,10 +114,8 @@ export function filterProblem(filter: RequestFilter): string | undefined {
     : 'a status must be a code such as 404, or a class such as 5xx';
 }
 
-export const isSlowEnough = (
-  { durationMs }: RequestRecord,
-  { slowerThanMs }: RequestFilter,
-): boolean => slowerThanMs === 0 || durationMs > slowerThanMs;
+const isSlowEnough = ({ durationMs }: RequestRecord, { slowerThanMs }: RequestFilter): boolean =>
+  slowerThanMs === 0 || durationMs > slowerThanMs;
 
 export function recordFilter(filter: RequestFilter): (data: Uint8Array) => boolean {
   const { host, path, statuses, slowerThanMs } = filter;

@@ -58,7 +58,7 @@ export const FACTS = {
   tunnel: 'Tunnel',
   /** The node's public key. */
   wireGuardKey: 'WireGuardKey',
-  /** `nftables` if the node serves virtual IPs, and `source-addresses` if it can keep a connection's source. */
+  /** `nftables` if the node serves virtual IPs. */
   virtualIp: 'VirtualIP',
   /** The node passes a client's address on. `public`, or `local` if it publishes ports only on loopback or not at all. */
   clientAddress: 'ClientAddress',

@@ -12,9 +12,14 @@ export function nodeVersion(node: Pick<Node, 'description'>): string | undefined
   return hasFact(node, FACTS.runtime) ? OLDER_VERSION : undefined;
 }
 
-/** Whether it is a version before 0.7, which cannot run beside this one (UPG12). A Docker Engine has no version. */
+const OLDEST_MINOR = 8;
+
+/** The oldest version that runs beside this one. CONTRIBUTING.md says how to find the code that only it needs. */
+export const OLDEST_VERSION: string = `0.${OLDEST_MINOR}`;
+
+/** Whether it cannot run beside this one (UPG12). A Docker Engine has no version. */
 export const isTooOld = (version = ''): boolean =>
-  version === OLDER_VERSION || /^0\.[1-6]\./.test(version);
+  version === OLDER_VERSION || Number(/^0\.([1-9]\d*)\./.exec(version)?.[1]) < OLDEST_MINOR;
 
 /** Follows "runs". */
 export const tooOldText = (version = OLDER_VERSION): string =>

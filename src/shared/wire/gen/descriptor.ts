@@ -2272,11 +2272,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['hosts', 'hosts', 1, 'skein.v1.DnsHost', 'repeated'],
     ['cached_ms', 'cachedMs', 2, 'uint64', 'optional'],
   ],
-  'skein.v1.WatchEdgeRequest': [
-    ['listens', 'listens', 1, 'bool', 'optional'],
-    ['takes_changes', 'takesChanges', 150, 'bool', 'optional'],
-    ['takes_certificate_changes', 'takesCertificateChanges', 151, 'bool', 'optional'],
-  ],
+  'skein.v1.WatchEdgeRequest': [['listens', 'listens', 1, 'bool', 'optional']],
   'skein.v1.EdgeUpdate': [
     ['table', 'table', 1, 'skein.v1.EdgeTable', 'optional'],
     ['certificates', 'certificates', 2, 'skein.v1.EdgeCertificates', 'optional'],
@@ -3422,7 +3418,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
   ],
   'skein.v1.CarryRequest': [['message', 'message', 1, 'raftpb.Message', 'optional']],
   'skein.v1.CarryResponse': [],
-  'skein.v1.WatchRoutesRequest': [['takes_counts', 'takesCounts', 150, 'bool', 'optional']],
+  'skein.v1.WatchRoutesRequest': [],
   'skein.v1.RouteChanges': [
     ['complete', 'complete', 1, 'bool', 'optional'],
     ['nodes', 'nodes', 2, 'skein.v1.RouteNode', 'repeated'],
@@ -3600,11 +3596,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['task_names', 'taskNames', 7, 'string', 'repeated'],
     ['uses_host_dns', 'usesHostDns', 8, 'bool', 'optional'],
   ],
-  'skein.v1.WatchNetworksRequest': [
-    ['virtual_ips', 'virtualIps', 10, 'bool', 'optional'],
-    ['journal', 'journal', 130, 'bool', 'optional'],
-    ['host_records', 'hostRecords', 131, 'bool', 'optional'],
-  ],
+  'skein.v1.WatchNetworksRequest': [['host_records', 'hostRecords', 131, 'bool', 'optional']],
   'skein.v1.NetworkChanges': [
     ['complete', 'complete', 1, 'bool', 'optional'],
     ['networks', 'networks', 2, 'string', 'repeated'],
@@ -3695,7 +3687,6 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['address', 'address', 3, 'string', 'optional'],
     ['peer', 'peer', 4, 'bool', 'optional'],
     ['single_peer', 'singlePeer', 5, 'bool', 'optional'],
-    ['keeps_source', 'keepsSource', 6, 'bool', 'optional'],
   ],
   'skein.v1.SyncNetworksRequest': [
     ['network_ids', 'networkIds', 1, 'string', 'repeated'],
@@ -4161,7 +4152,6 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['port', 'port', 6, 'uint32', 'optional'],
     ['root_owner', 'rootOwner', 7, 'string', 'optional'],
     ['programs', 'programs', 8, 'skein.v1.ProgramStatus', 'repeated'],
-    ['verifies_copies', 'verifiesCopies', 9, 'bool', 'optional'],
     ['keeps_leases', 'keepsLeases', 20, 'bool', 'optional'],
     ['pool', 'pool', 50, 'skein.v1.VolumePool', 'optional'],
   ],

@@ -10,31 +10,19 @@ import {
 
 export type WatchEdgeRequest = {
   readonly listens: boolean;
-  readonly takesChanges: boolean;
-  readonly takesCertificateChanges: boolean;
 };
 
-const KNOWN_WatchEdgeRequest: ReadonlySet<number> = new Set([1, 150, 151]);
+const KNOWN_WatchEdgeRequest: ReadonlySet<number> = new Set([1]);
 export const WatchEdgeRequest: Codec<WatchEdgeRequest> = {
   name: 'skein.v1.WatchEdgeRequest',
   create(init: Init<WatchEdgeRequest> = {}): WatchEdgeRequest {
     return {
       listens: init.listens ?? false,
-      takesChanges: init.takesChanges ?? false,
-      takesCertificateChanges: init.takesCertificateChanges ?? false,
     };
   },
   encode: (message) => encodeWith(WatchEdgeRequest.write, message),
   decode: (bytes) => decodeWith('skein.v1.WatchEdgeRequest', WatchEdgeRequest.read, bytes),
   write(w: Writer, m: WatchEdgeRequest): void {
-    if (m.takesCertificateChanges !== false) {
-      w.bool(m.takesCertificateChanges);
-      w.varint(1208);
-    }
-    if (m.takesChanges !== false) {
-      w.bool(m.takesChanges);
-      w.varint(1200);
-    }
     if (m.listens !== false) {
       w.bool(m.listens);
       w.varint(8);
@@ -42,19 +30,11 @@ export const WatchEdgeRequest: Codec<WatchEdgeRequest> = {
   },
   read(r: Reader, end: number): WatchEdgeRequest {
     let _listens: boolean = false;
-    let _takesChanges: boolean = false;
-    let _takesCertificateChanges: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
         case 8:
           _listens = r.bool();
-          break;
-        case 1200:
-          _takesChanges = r.bool();
-          break;
-        case 1208:
-          _takesCertificateChanges = r.bool();
           break;
         default:
           r.skip(tag, KNOWN_WatchEdgeRequest);
@@ -62,8 +42,6 @@ export const WatchEdgeRequest: Codec<WatchEdgeRequest> = {
     }
     return {
       listens: _listens,
-      takesChanges: _takesChanges,
-      takesCertificateChanges: _takesCertificateChanges,
     };
   },
 };

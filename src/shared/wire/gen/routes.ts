@@ -9,41 +9,26 @@ import {
   type Writer,
 } from '../runtime.ts';
 
-export type WatchRoutesRequest = {
-  readonly takesCounts: boolean;
-};
+export type WatchRoutesRequest = {};
 
-const KNOWN_WatchRoutesRequest: ReadonlySet<number> = new Set([150]);
+const KNOWN_WatchRoutesRequest: ReadonlySet<number> = new Set([]);
 export const WatchRoutesRequest: Codec<WatchRoutesRequest> = {
   name: 'skein.v1.WatchRoutesRequest',
-  create(init: Init<WatchRoutesRequest> = {}): WatchRoutesRequest {
-    return {
-      takesCounts: init.takesCounts ?? false,
-    };
+  create(_init: Init<WatchRoutesRequest> = {}): WatchRoutesRequest {
+    return {};
   },
   encode: (message) => encodeWith(WatchRoutesRequest.write, message),
   decode: (bytes) => decodeWith('skein.v1.WatchRoutesRequest', WatchRoutesRequest.read, bytes),
-  write(w: Writer, m: WatchRoutesRequest): void {
-    if (m.takesCounts !== false) {
-      w.bool(m.takesCounts);
-      w.varint(1200);
-    }
-  },
+  write(_w: Writer, _m: WatchRoutesRequest): void {},
   read(r: Reader, end: number): WatchRoutesRequest {
-    let _takesCounts: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
-        case 1200:
-          _takesCounts = r.bool();
-          break;
         default:
           r.skip(tag, KNOWN_WatchRoutesRequest);
       }
     }
-    return {
-      takesCounts: _takesCounts,
-    };
+    return {};
   },
 };
 
@@ -2445,18 +2430,14 @@ export const NeighbourPlace: Codec<NeighbourPlace> = {
 };
 
 export type WatchNetworksRequest = {
-  readonly virtualIps: boolean;
-  readonly journal: boolean;
   readonly hostRecords: boolean;
 };
 
-const KNOWN_WatchNetworksRequest: ReadonlySet<number> = new Set([10, 130, 131]);
+const KNOWN_WatchNetworksRequest: ReadonlySet<number> = new Set([131]);
 export const WatchNetworksRequest: Codec<WatchNetworksRequest> = {
   name: 'skein.v1.WatchNetworksRequest',
   create(init: Init<WatchNetworksRequest> = {}): WatchNetworksRequest {
     return {
-      virtualIps: init.virtualIps ?? false,
-      journal: init.journal ?? false,
       hostRecords: init.hostRecords ?? false,
     };
   },
@@ -2467,28 +2448,12 @@ export const WatchNetworksRequest: Codec<WatchNetworksRequest> = {
       w.bool(m.hostRecords);
       w.varint(1048);
     }
-    if (m.journal !== false) {
-      w.bool(m.journal);
-      w.varint(1040);
-    }
-    if (m.virtualIps !== false) {
-      w.bool(m.virtualIps);
-      w.varint(80);
-    }
   },
   read(r: Reader, end: number): WatchNetworksRequest {
-    let _virtualIps: boolean = false;
-    let _journal: boolean = false;
     let _hostRecords: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
-        case 80:
-          _virtualIps = r.bool();
-          break;
-        case 1040:
-          _journal = r.bool();
-          break;
         case 1048:
           _hostRecords = r.bool();
           break;
@@ -2497,8 +2462,6 @@ export const WatchNetworksRequest: Codec<WatchNetworksRequest> = {
       }
     }
     return {
-      virtualIps: _virtualIps,
-      journal: _journal,
       hostRecords: _hostRecords,
     };
   },
@@ -3554,10 +3517,9 @@ export type VirtualIp = {
   readonly address: string;
   readonly peer: boolean;
   readonly singlePeer: boolean;
-  readonly keepsSource: boolean;
 };
 
-const KNOWN_VirtualIp: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6]);
+const KNOWN_VirtualIp: ReadonlySet<number> = new Set([1, 2, 3, 4, 5]);
 export const VirtualIp: Codec<VirtualIp> = {
   name: 'skein.v1.VirtualIp',
   create(init: Init<VirtualIp> = {}): VirtualIp {
@@ -3567,16 +3529,11 @@ export const VirtualIp: Codec<VirtualIp> = {
       address: init.address ?? '',
       peer: init.peer ?? false,
       singlePeer: init.singlePeer ?? false,
-      keepsSource: init.keepsSource ?? false,
     };
   },
   encode: (message) => encodeWith(VirtualIp.write, message),
   decode: (bytes) => decodeWith('skein.v1.VirtualIp', VirtualIp.read, bytes),
   write(w: Writer, m: VirtualIp): void {
-    if (m.keepsSource !== false) {
-      w.bool(m.keepsSource);
-      w.varint(48);
-    }
     if (m.singlePeer !== false) {
       w.bool(m.singlePeer);
       w.varint(40);
@@ -3604,7 +3561,6 @@ export const VirtualIp: Codec<VirtualIp> = {
     let _address: string = '';
     let _peer: boolean = false;
     let _singlePeer: boolean = false;
-    let _keepsSource: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -3623,9 +3579,6 @@ export const VirtualIp: Codec<VirtualIp> = {
         case 40:
           _singlePeer = r.bool();
           break;
-        case 48:
-          _keepsSource = r.bool();
-          break;
         default:
           r.skip(tag, KNOWN_VirtualIp);
       }
@@ -3636,7 +3589,6 @@ export const VirtualIp: Codec<VirtualIp> = {
       address: _address,
       peer: _peer,
       singlePeer: _singlePeer,
-      keepsSource: _keepsSource,
     };
   },
 };

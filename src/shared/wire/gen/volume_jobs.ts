@@ -1678,12 +1678,11 @@ export type VolumeAbilities = {
   readonly port: number;
   readonly rootOwner: string;
   readonly programs: readonly ProgramStatus[];
-  readonly verifiesCopies: boolean;
   readonly keepsLeases: boolean;
   readonly pool: VolumePool | undefined;
 };
 
-const KNOWN_VolumeAbilities: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8, 9, 20, 50]);
+const KNOWN_VolumeAbilities: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8, 20, 50]);
 export const VolumeAbilities: Codec<VolumeAbilities> = {
   name: 'skein.v1.VolumeAbilities',
   create(init: Init<VolumeAbilities> = {}): VolumeAbilities {
@@ -1696,7 +1695,6 @@ export const VolumeAbilities: Codec<VolumeAbilities> = {
       port: init.port ?? 0,
       rootOwner: init.rootOwner ?? '',
       programs: (init.programs ?? []).map((v) => ProgramStatus.create(v)),
-      verifiesCopies: init.verifiesCopies ?? false,
       keepsLeases: init.keepsLeases ?? false,
       pool: init.pool === undefined ? undefined : VolumePool.create(init.pool),
     };
@@ -1714,10 +1712,6 @@ export const VolumeAbilities: Codec<VolumeAbilities> = {
     if (m.keepsLeases !== false) {
       w.bool(m.keepsLeases);
       w.varint(160);
-    }
-    if (m.verifiesCopies !== false) {
-      w.bool(m.verifiesCopies);
-      w.varint(72);
     }
     for (let i = m.programs.length - 1; i >= 0; i -= 1) {
       mark = w.length;
@@ -1764,7 +1758,6 @@ export const VolumeAbilities: Codec<VolumeAbilities> = {
     let _port: number = 0;
     let _rootOwner: string = '';
     const _programs: ProgramStatus[] = [];
-    let _verifiesCopies: boolean = false;
     let _keepsLeases: boolean = false;
     let _pool: VolumePool | undefined;
     while (r.position < end) {
@@ -1795,9 +1788,6 @@ export const VolumeAbilities: Codec<VolumeAbilities> = {
           _programs.push(ProgramStatus.read(r, (inner = r.nested(end))));
           r.leave(inner);
           break;
-        case 72:
-          _verifiesCopies = r.bool();
-          break;
         case 160:
           _keepsLeases = r.bool();
           break;
@@ -1818,7 +1808,6 @@ export const VolumeAbilities: Codec<VolumeAbilities> = {
       port: _port,
       rootOwner: _rootOwner,
       programs: _programs,
-      verifiesCopies: _verifiesCopies,
       keepsLeases: _keepsLeases,
       pool: _pool,
     };

@@ -1,7 +1,6 @@
 /** Reads the cluster, and groups its nodes by host. */
 import { isReachableManager } from '../../../../shared/model/states.ts';
 import type { Cluster } from '../../../../shared/client/cluster.ts';
-import { ifOffered } from '../../../../shared/client/consequences/check.ts';
 import { nodeName } from '../../../../shared/client/diagnosis/diagnosis.ts';
 import { requireFeature } from '../../../../shared/client/features.ts';
 import { serviceConditions } from '../../../../shared/client/service-conditions.ts';
@@ -10,7 +9,6 @@ import { isAvailable } from '../../../../shared/model/nodes/node-status.ts';
 import { isRun } from '../../../../shared/model/services/runs.ts';
 import { scheduleOf } from '../../../../shared/model/services/schedule.ts';
 import { isServing } from '../../../../shared/model/tasks/task-condition.ts';
-import { Code, unless } from '../../../../shared/rpc/errors.ts';
 import type { DrainEffects } from '../../../../shared/wire/gen/consequences.ts';
 import type { Node, Service, Task } from '../../../../shared/wire/gen/objects.ts';
 import { NodeStatusState, TaskState } from '../../../../shared/wire/gen/types.ts';
@@ -27,15 +25,12 @@ const nodesOfJob = (nodes: readonly Node[], { spec }: Service): readonly string[
 
 /** Asks the leader about each host that has all the nodes of a service. */
 async function readLosses(cluster: Cluster, hosts: Hosts, services: Iterable<readonly string[]>) {
-  const losses = new Map<string, DrainEffects | undefined>();
+  const losses = new Map<string, DrainEffects>();
   for (const [nodeId, ...others] of services) {
     if (nodeId === undefined) continue;
     const [host = '', ...further] = hosts.of([nodeId, ...others]);
     if (further.length > 0 || losses.has(host)) continue;
-    losses.set(
-      host,
-      await ifOffered(cluster.consequences.GetDrainEffects({ nodeId, isLost: true })),
-    );
+    losses.set(host, await cluster.consequences.GetDrainEffects({ nodeId, isLost: true }));
   }
   return losses;
 }
@@ -84,7 +79,7 @@ export async function readFacts(cluster: Cluster) {
     cluster.dns.ListProviders({}),
     cluster.dns.ListHosts({}),
     serviceConditions(cluster),
-    unless(Code.UNIMPLEMENTED, cluster.problems.ListProblems({})),
+    cluster.problems.ListProblems({}),
     readOrdinary(cluster),
   ]);
   const repeating = await readRepeating(control, services);
@@ -101,7 +96,7 @@ export async function readFacts(cluster: Cluster) {
     networks,
     services: services.filter((each) => isOrdinary.service(each) && !isRun(each.spec.annotations)),
     runningOf: ({ id }: Service): readonly Task[] => byService.get(id) ?? [],
-    /** By host, what the loss of a service's only host does. Undefined under a leader of version 0.7. */
+    /** By host, what the loss of a service's only host does. */
     losses,
     /** Undefined if the manager cannot judge it. */
     conditionOf: ({ id }: Service) => conditions?.get(id),
@@ -114,7 +109,7 @@ export async function readFacts(cluster: Cluster) {
     targets,
     backupStates: states,
     alerts,
-    problems: listed?.problems ?? [],
+    problems: listed.problems,
     entryNodes: entry.nodes,
     dnsProviders: providers,
     dnsHosts: records.hosts,

@@ -150,13 +150,11 @@ function* ofTasks(facts: Facts, service: Service, data: ServiceData | undefined)
   if (hosts.length > 1 || followsVolume) return;
   const lack = secondHostFix(facts, host, [service]);
   const effects = facts.losses.get(host)?.services.filter((each) => each.service === name);
-  const hasQuorum = facts.hosts.keepsQuorumWithout(host);
-  const isReplaced = hasQuorum && effects?.some(({ fate }) => fate === TaskFate.MOVES) === true;
+  const isReplaced =
+    facts.hosts.keepsQuorumWithout(host) &&
+    effects?.some(({ fate }) => fate === TaskFate.MOVES) === true;
   const cause = effects?.find(({ fate }) => fate !== TaskFate.MOVES)?.cause;
-  const outage =
-    effects === undefined && hasQuorum
-      ? 'is down, and the leader is too old to say whether another host can run it'
-      : `stays down${cause === undefined || lack !== undefined ? '' : `: ${cause}`}`;
+  const outage = `stays down${cause === undefined || lack !== undefined ? '' : `: ${cause}`}`;
   const recovery = hasHostAddress(facts, service)
     ? 'starts on another host, but stays down at the address that its clients use'
     : 'is down until it has started on another host';
@@ -182,7 +180,7 @@ function* ofSchedule(facts: Facts, service: Service): Iterable<Placed> {
   if (scheduleOf(service.spec) === undefined || isStopped(service.spec)) return;
   const name = nameOf(service);
   for (const [host, loss] of facts.losses) {
-    const wait = loss?.services.find(
+    const wait = loss.services.find(
       (each) => each.service === name && each.fate === TaskFate.WAITS,
     );
     if (wait === undefined || wait.volumeIds.length > 0) continue;

@@ -1,11 +1,9 @@
 /** What `cluster patch` asks of the cluster. Every change is safe to repeat. */
 import type { Cluster } from '../../../../shared/client/cluster.ts';
-import { readReports } from '../../../../shared/client/data-notes.ts';
 import { activateNode, pauseNode } from '../../../../shared/client/operator.ts';
 import { moveTasks, planRebalance } from '../../../../shared/client/rebalance.ts';
 import { LABELS } from '../../../../shared/model/labels/table.ts';
 import { PATCH_STOPPED } from '../../../../shared/model/nodes/patching.ts';
-import { startsFirst } from '../../../../shared/model/services/routed-updates.ts';
 import { Code, hasCode, retryingConflicts, unless } from '../../../../shared/rpc/errors.ts';
 import type { CallOptions } from '../../../../shared/rpc/service.ts';
 import { NodeSpecAvailability } from '../../../../shared/wire/gen/specs.ts';
@@ -42,7 +40,7 @@ export type Control = {
   /** Leaves the volumes on the node, and the tasks that are reached at its address. */
   beginDrain(nodeId: string): Promise<void>;
   endDrain(nodeId: string, availability: NodeSpecAvailability): Promise<void>;
-  /** Names the services that start first, because a leader of version 0.7 would also move the others (PAT8). */
+  /** The leader moves only the services that start first (PAT8). */
   rebalance(): Promise<void>;
 };
 
@@ -113,13 +111,7 @@ async function withdraw(cluster: Cluster, terminal: Terminal, nodeId: string, ti
 }
 
 async function rebalance(cluster: Cluster, terminal: Terminal, timeoutMs: number): Promise<void> {
-  const { services } = await cluster.control.ListServices({}, CALL);
-  const reports = await readReports(cluster);
-  const serviceIds = services.flatMap(({ id, spec }) =>
-    startsFirst(spec, reports(spec)) ? id : [],
-  );
-  if (serviceIds.length === 0) return;
-  const { moves } = await planRebalance(cluster, { serviceIds });
+  const { moves } = await planRebalance(cluster);
   if (moves.length === 0) return;
   terminal.err(`Rebalancing ${[...new Set(moves.map(({ service }) => service))].join(', ')}\n`);
   const failures: CommandError[] = [];

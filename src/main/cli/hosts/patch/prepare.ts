@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import type { Cluster } from '../../../../shared/client/cluster.ts';
 import { checkChange } from '../../../../shared/client/consequences/check.ts';
 import { ClientError } from '../../../../shared/client/errors.ts';
-import { requireFeature, requireOfSkeinManagers } from '../../../../shared/client/features.ts';
+import { requireFeature } from '../../../../shared/client/features.ts';
 import { findNode } from '../../../../shared/client/lookup.ts';
 import { nodesInOrder } from '../../../../shared/client/text/node-text.ts';
 import { withAllTitles } from '../../../../shared/model/data/volume-titles.ts';
@@ -102,8 +102,6 @@ export async function makePlan(
   ]);
   const nodes = nodesInOrder(state.nodes).filter(({ id }) => byNode.has(id));
   await requireFeature(cluster, 'drain-effects');
-  // Another manager may lead after a reboot, and must then keep the tasks that wait for a server's address.
-  await requireOfSkeinManagers(cluster, 'drain-effects');
   const inspected = await examineAll('patch', nodes, async (node) => {
     const [facts, found] = await Promise.all([
       (byNode.get(node.id) ?? assert.fail('no host')).inspect(),

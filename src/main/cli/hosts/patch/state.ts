@@ -32,7 +32,7 @@ export async function readState(cluster: Cluster): Promise<State> {
   ]);
   if (judged === undefined || listed === undefined || managed === undefined) {
     throw new CommandError(
-      'cannot patch the cluster: a manager is a Docker Engine, or runs an older version of Skein; run "skein cluster upgrade" first',
+      'cannot patch the cluster: the leader is a Docker Engine; run "skein takeover" first',
     );
   }
   const { conditions } = judged;

@@ -1,4 +1,4 @@
-/** Logs that pass between this version and 0.5, the last one with a journal. */
+/** Logs that version 0.5, the last one with a journal, has written. */
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import * as fs from 'node:fs';
@@ -81,12 +81,6 @@ describe('a log of version 0.5', { skip }, () => {
   });
   after(() => undo[Symbol.dispose]());
 
-  test('[LOG22] loses nothing when the old and the new version write to it alternately, and each is killed', async () => {
-    const directory = copyOf(written);
-    for (const module of [NEW, old, NEW, old]) takeTurn(module, directory, { saves: SAVES });
-    await assertTakesOver(directory, 5 * SAVES);
-  });
-
   for (const rotates of [false, true]) {
     // With a rotation, the journal has records under both keys, and a torn one.
     const title = `[LOG20] loses nothing by a kill at any step of the takeover${rotates ? ' in a key rotation' : ''}`;
@@ -102,21 +96,18 @@ describe('a log of version 0.5', { skip }, () => {
         takeTurn(NEW, killed, { saves: 1, rotates, killAtStep });
         assert.equal(fs.existsSync(journalIn(killed)), killAtStep < 5);
         const last = SAVES + (rotates ? 2 : 0) + (killAtStep === 1 ? 0 : 1);
-        for (const Log of [LmdbLog, OldLog]) {
-          const directory = copyOf(killed);
-          {
-            await using log = new Log(directory, ...keys);
-            assertHolds(log, last);
-            await log.save(saveOf(last + 1));
-          }
-          {
-            await using log = new LmdbLog(directory, ...keys);
-            await Array.fromAsync(log.rekey(NEW_KEY));
-          }
-          assert.equal(fs.existsSync(journalIn(directory)), false);
-          await using log = new LmdbLog(directory, NEW_KEY);
-          assertHolds(log, last + 1);
+        {
+          await using log = new LmdbLog(killed, ...keys);
+          assertHolds(log, last);
+          await log.save(saveOf(last + 1));
         }
+        {
+          await using log = new LmdbLog(killed, ...keys);
+          await Array.fromAsync(log.rekey(NEW_KEY));
+        }
+        assert.equal(fs.existsSync(journalIn(killed)), false);
+        await using log = new LmdbLog(killed, NEW_KEY);
+        assertHolds(log, last + 1);
       }
     });
   }

@@ -1,8 +1,4 @@
-/**
- * Version 0.8 has no host records: each entry has the ID, address and key of its hosts. Pure.
- *
- * When no cluster upgrades from 0.8 any more, delete this file with its uses, and `WatchNetworksRequest.host_records`.
- */
+/** COMPAT(0.8): That version has no host records: each entry has the ID, address and key of its hosts. Pure. */
 import { type JournalHost, NetworkChanges } from '../../../../shared/wire/gen/routes.ts';
 import type { NetworkEntry } from './host-records.ts';
 

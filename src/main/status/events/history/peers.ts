@@ -80,8 +80,7 @@ export class PeerRequests {
       }
       return undefined;
     } catch (error) {
-      const isOlder = hasCode(error, Code.UNIMPLEMENTED);
-      return isOlder ? 'it is a Docker Engine or an older version of Skein' : whyOf(error);
+      return hasCode(error, Code.UNIMPLEMENTED) ? 'it is a Docker Engine' : whyOf(error);
     } finally {
       peer.isBusy = false;
     }

@@ -4,7 +4,7 @@ import type { Repository, Snapshot } from '../../../../shared/restic/repository.
 import type { BackupRepository } from '../../../../shared/wire/gen/backups.ts';
 import type { Store } from '../../../cluster/store/transaction.ts';
 import { mayLackFiles } from '../backup-state.ts';
-import { claimsOf, isOwnSnapshot } from './hold.ts';
+import { isOwnSnapshot } from './hold.ts';
 import { backupOf } from './tags.ts';
 import { existingTarget, volumeAccess } from './stored.ts';
 import type { Term } from './term.ts';
@@ -46,17 +46,11 @@ export async function readHistory<R extends Pick<Repository, 'snapshots'>>(
   });
   const unknown = store.view((view) => unknownIn(view, of));
   const snapshots = all.filter(({ id }) => !unknown.has(id));
-  const { own = [], others = [] } = store.view((view) =>
-    Object.groupBy(snapshots, (each) => (isOwnSnapshot(view, target, each) ? 'own' : 'others')),
-  );
+  const own = store.view((view) => snapshots.filter((each) => isOwnSnapshot(view, target, each)));
   const backups = store.view((view) =>
     own.map((each) =>
       backupOf(each, { ...of, isIncomplete: mayLackFiles(view, of.recordId, each) }),
     ),
   );
-  const claimedMs = store.view((view) => claimsOf(view, target).at(-1)?.timeMs ?? 0);
-  // Only since the backup before the newest, so that the problem ends when the other cluster stops.
-  const sinceMs = Math.max(claimedMs, own.at(-2)?.timeMs ?? 0);
-  const hasSecondWriter = others.some(({ timeMs }) => timeMs > sinceMs);
-  return { of, repository, backups, hasSecondWriter };
+  return { of, repository, backups };
 }

@@ -51,15 +51,12 @@ async function readPoints(term: Reader, places: readonly Place[], signal: AbortS
   return { histories, points: restorePoints([...listed, ...further]) };
 }
 
-/**
- * Call it in the queue of the group. It removes nothing unless it can read every repository.
- * Resolves with a warning if a cluster that ignores claims, as version 0.4 does, has written to one.
- */
+/** Call it in the queue of the group. It removes nothing unless it can read every repository. */
 export async function applyRetention(
   term: Reader,
   group: Group,
   signal: AbortSignal,
-): Promise<string | undefined> {
+): Promise<void> {
   const { store, queue } = term;
   const [first] = group;
   const own = new Set(group.map(({ id }) => id));
@@ -112,10 +109,4 @@ export async function applyRetention(
   });
   for (const result of await Promise.allSettled(removals))
     if (result.status === 'rejected') throw result.reason;
-  const shared = histories.find(({ hasSecondWriter }) => hasSecondWriter)?.of;
-  return (
-    shared &&
-    `the cluster that this one has replaced still writes to target ${shared.target}, and may delete backups of volume ${shared.name}; ` +
-      'shut it down, or revoke its access to the target'
-  );
 }

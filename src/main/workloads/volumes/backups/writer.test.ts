@@ -48,7 +48,7 @@ class Vault {
     return term;
   }
 
-  /** Without a term, as version 0.4 does. */
+  /** Without a term, as version 0.4 did. */
   async backUp(id: string, term?: Term): Promise<void> {
     if (term !== undefined) await requireWriter(term, 'vault', signal);
     const tags = term?.store.view((view) => writerTags(view, 'cluster')) ?? [];
@@ -59,8 +59,8 @@ class Vault {
 async function historyOf(term: Term): Promise<string> {
   await readClaims(term, TARGET, signal);
   const of = { target: 'vault', recordId: 'r', name: 'data' };
-  const { backups, hasSecondWriter } = await readHistory(term, of, signal);
-  return backups.map(({ id }) => id).join(' ') + (hasSecondWriter ? ', and a second writer' : '');
+  const { backups } = await readHistory(term, of, signal);
+  return backups.map(({ id }) => id).join(' ');
 }
 
 test('[BAK70] [BAK71] the cluster that has resumed last is the only writer, and has the backups of those that it replaced', async () => {
@@ -88,11 +88,7 @@ test('[BAK70] [BAK71] the cluster that has resumed last is the only writer, and 
   await resume(c, signal);
   await vault.backUp('c', c);
   for (const old of [a, b]) await assert.rejects(vault.backUp('late', old), REPLACED);
-  assert.deepEqual(await Promise.all([a, b, c].map(historyOf)), [
-    'a, and a second writer',
-    'a b, and a second writer',
-    'a b c',
-  ]);
+  assert.deepEqual(await Promise.all([a, b, c].map(historyOf)), ['a', 'a b', 'a b c']);
 
   await resume(a, signal);
   await vault.backUp('a2', a);
@@ -114,16 +110,14 @@ test('[BAK70] a missing claim is added before the first write, unless another cl
   await assert.rejects(vault.backUp('late', c), REPLACED);
 });
 
-test('[BAK71] what version 0.4 writes after it was replaced is left out, and reported until it stops', async () => {
+test('[BAK71] what version 0.4 has written after it was replaced is left out', async () => {
   const vault = new Vault();
   await vault.backUp('a');
   const b = await vault.cluster('restored');
   await resume(b, signal);
   await vault.backUp('late');
   await vault.backUp('b', b);
-  assert.equal(await historyOf(b), 'a b, and a second writer');
-  await vault.backUp('b2', b);
-  assert.equal(await historyOf(b), 'a b b2');
+  assert.equal(await historyOf(b), 'a b');
 });
 
 test('[BAK71] what the original writes after the restore is left out, also if the restored state had a hold', async () => {
@@ -134,7 +128,7 @@ test('[BAK71] what the original writes after the restore is left out, also if th
     await b.store.update((tx) => holdBackups(tx, '0'));
     await vault.backUp('late', a);
     await b.store.update((tx) => exemptTarget(tx, 'scratch'));
-    assert.equal(await historyOf(b), 'a, and a second writer');
+    assert.equal(await historyOf(b), 'a');
     await resume(b, signal);
     for (const term of [b, await vault.cluster('restored')])
       assert.equal(await historyOf(term), 'a');

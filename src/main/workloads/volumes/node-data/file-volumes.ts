@@ -68,7 +68,7 @@ export function filePathOf(view: View, { name, stack, home }: VolumeRecord): str
   return copy?.path ?? '';
 }
 
-/** A node that would back up such a volume as an empty one, and start a task without the restored file. */
+/** COMPAT(0.8): A node that would back up such a volume as an empty one, and start a task without the restored file. */
 export const olderNodeOf = (view: View): string | undefined =>
   [...view.nodes.all()].find(
     (node) =>

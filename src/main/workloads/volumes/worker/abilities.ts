@@ -42,7 +42,6 @@ export async function abilitiesOf(
     hasRsync: rsync.problem === '',
     hasRestic: restic.problem === '',
     programs: [rsync, restic, ...others],
-    verifiesCopies: true,
     keepsLeases: !isCompanion,
     freeBytes: disk === undefined ? 0 : disk.bavail * disk.bsize,
     port,

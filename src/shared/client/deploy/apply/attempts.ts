@@ -62,7 +62,7 @@ export async function jobWarnings(
   if (featureRefusal([need], await managerFeatures(cluster)) !== undefined) {
     const names = namesOf(jobs, live);
     return [
-      `Warning: the leader runs an older version, so job ${names.join(', ')} may still run and be retried; to end it, run "${skeinCommand('service', 'rm', ...names)}"`,
+      `Warning: the leader is a Docker Engine, so job ${names.join(', ')} may still run and be retried; to end it, run "${skeinCommand('service', 'rm', ...names)}"`,
     ];
   }
   const names = namesOf(jobs, live.filter(isPastReady));

@@ -71,7 +71,7 @@ export const DIFFERENCES = {
     applies: expectsBridgeSubnet,
   },
   'swarm-defaults': {
-    text: "Swarm's defaults apply, because a manager is a Docker Engine or runs an older version",
+    text: "Swarm's defaults apply, because the leader is a Docker Engine",
     applies: ({ annotations }) => !(DEFAULTS_LABEL in annotations.labels),
   },
   'unhealthy-replaced': {
@@ -87,7 +87,7 @@ export const DIFFERENCES = {
       ),
   },
   'engine-checks': {
-    text: "on a Docker Engine node or an older one, any unhealthy task is stopped, a task has no start_timeout, and its service's name leads to it only once it is healthy",
+    text: "on a Docker Engine node, any unhealthy task is stopped, a task has no start_timeout, and its service's name leads to it only once it is healthy",
     applies: (spec, { current }) => hasHealthCheck(spec) && current.nodes.some(supervisesPartly),
   },
   'files-copied': {
@@ -157,7 +157,7 @@ export const DIFFERENCES = {
     applies: (spec, draft) => mayIgnore(spec, draft, 'file'),
   },
   'tmpfs-options': {
-    text: 'a Docker Engine node or an older one ignores the options of a tmpfs besides size and mode',
+    text: 'a Docker Engine node ignores the options of a tmpfs besides size and mode',
     applies: (spec, draft) => mayIgnore(spec, draft, 'tmpfs'),
   },
 } as const satisfies Readonly<Record<string, Difference>>;

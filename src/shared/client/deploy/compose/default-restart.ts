@@ -98,7 +98,7 @@ export const RESTART_DIFFERENCES = {
     isGeneral: true,
   },
   'engine-reruns': {
-    text: 'on a Docker Engine node or an older one, exit code 0 is final only in the first minute; set restart: "no" if the service runs once',
+    text: 'on a Docker Engine node, exit code 0 is final only in the first minute; set restart: "no" if the service runs once',
     applies: (spec: ServiceSpec, { current }: Draft) =>
       hasDefaultRestart(spec) && !isServer(spec) && current.nodes.some(supervisesPartly),
   },

@@ -16,6 +16,7 @@ const asMissing = (spec: ServiceSpec): ServiceSpec => ({
   annotations: withPullPolicy(spec.annotations, 'missing'),
 });
 
+/** COMPAT(0.8): Only a worker of that version lacks the label. */
 const isOlderWorker = (node: Node): boolean =>
   factOf(node, FACTS.runtime) === 'docker' &&
   node.description?.engine?.labels[LABELS.obeysNeverPull.key] !== 'true';
@@ -23,7 +24,7 @@ const isOlderWorker = (node: Node): boolean =>
 const nodesFor = (spec: ServiceSpec, nodes: readonly Node[]): readonly Node[] =>
   nodes.filter(constraintTest(spec.task.placement?.constraints ?? []));
 
-/** A worker of version 0.8 takes `never` for no policy, and would replace its local image with the registry's. */
+/** COMPAT(0.8): A worker of that version takes `never` for no policy, and would replace its local image with the registry's. */
 export const withSupportedPullPolicy = (
   desired: DesiredStack,
   nodes: readonly Node[],

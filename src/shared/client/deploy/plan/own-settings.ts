@@ -13,7 +13,10 @@ export const LOSS_TEXTS = {
   copies: 'loses its standby copies',
 } as const;
 
-/** The dropped parts with the stack's values. An older leader would store these, and so end no protection unasked. */
+/**
+ * The dropped parts with the stack's values.
+ * COMPAT(0.8): A leader of that version stores these values, and so ends no protection unasked.
+ */
 export function droppedProtection({ desired, current }: Draft, name: string): VolumeProtection {
   const mode =
     desired.volumes.find((each) => each.name === name)?.mode ?? current.writtenModes?.get(name);
