@@ -4,7 +4,7 @@ import { globSync, readFileSync, writeFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { CLUSTER } from '../src/shared/model/labels/cluster.ts';
 import { HOST } from '../src/shared/model/labels/host.ts';
-import { isKeyOf, type Label } from '../src/shared/model/labels/label.ts';
+import type { Label } from '../src/shared/model/labels/label.ts';
 import { NODES } from '../src/shared/model/labels/nodes.ts';
 import { OTHERS } from '../src/shared/model/labels/others.ts';
 import { SECRETS } from '../src/shared/model/labels/secrets.ts';
@@ -44,14 +44,6 @@ function deployerText({ deployer }: Label): string {
   }[deployer];
 }
 
-/** Its own, or that of its family. */
-function featureText({ key, on }: Label): string {
-  const needing = DECLARED.find(
-    (each) => each.feature !== undefined && isKeyOf(each, key) && each.on[0] === on[0],
-  );
-  return needing?.feature === undefined ? '' : code(needing.feature);
-}
-
 function checkPage(path: string, sections: Sections, columns: Columns): void {
   const cells = Object.values(columns);
   const page = readFileSync(path, 'utf8');
@@ -80,13 +72,6 @@ test("the manual's tables of labels are up to date", () => {
     Value: ({ key, value }) => value ?? assert.fail(`${key} needs a value for the manual`),
     Effect: ({ meaning }) => meaning,
     'A deployer may set it': deployerText,
-  });
-  checkPage('docs/contributing/internal-labels.md', INTERNAL, {
-    Label: nameOf,
-    On: carriersOf,
-    Meaning: ({ meaning }) => meaning,
-    'A deployer may set it': deployerText,
-    Feature: featureText,
   });
 });
 

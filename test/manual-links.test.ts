@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { existsSync, globSync, readFileSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
+import { LABELS } from '../src/shared/model/labels/table.ts';
 
 const ROOT = join(import.meta.dirname, '..');
 const read = (path: string): string => readFileSync(join(ROOT, path), 'utf8');
@@ -68,6 +69,15 @@ test('relative links and their anchors resolve in all Markdown files', () => {
       .map((link) => `${path}: ${link}`),
   );
   assert.deepEqual(broken, []);
+});
+
+test("the links in the labels' meanings resolve from docs/reference", () => {
+  const links = Object.values(LABELS).flatMap(({ meaning }) => relativeLinksOf(meaning));
+  assert.ok(links.length > 0);
+  assert.deepEqual(
+    links.filter((link) => !resolves(join('docs/reference', link))),
+    [],
+  );
 });
 
 const PAGE_PATH = /\b(?:bench|docs|test)\/[\w/-]+\.(?:md|png|svg)(?:#[\w-]+)?/g;

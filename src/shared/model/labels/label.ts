@@ -32,7 +32,7 @@ type Details = {
   readonly worker?: string;
   /** The values, for a label that users may set. */
   readonly value?: string;
-  /** Markdown, with links relative to the page that lists the label. */
+  /** Markdown, with links relative to `docs/reference/`. */
   readonly meaning: string;
 };
 
