@@ -1,4 +1,4 @@
-/** How many calls of each costly kind a manager serves at a time (docs/contributing/internal-limits.md). */
+/** How many calls of each costly kind a manager serves at a time. */
 export const CALL_POOLS = {
   watch: 256,
   events: 256,

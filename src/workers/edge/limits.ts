@@ -1,4 +1,4 @@
-/** The proxy's limits on clients. docs/reference/limits.md and docs/contributing/internal-limits.md list them. */
+/** The proxy's limits on clients. docs/reference/limits.md lists those that users meet. */
 import { hostLimits } from '../../shared/host/peers/port-limits.ts';
 import { budgetBytes } from '../../shared/host/memory-budget.ts';
 import { ROUTE_LIMITS } from '../../shared/model/routes/route-syntax.ts';

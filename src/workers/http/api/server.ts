@@ -18,7 +18,7 @@ import { checkedUrl } from './origin.ts';
 import { inTurn } from '../docker/connections.ts';
 import { Callers } from './callers.ts';
 
-/** See docs/contributing/internal-limits.md. The limits of a body are those of Docker's API. */
+/** The limits of a body are those of Docker's API. */
 const LIMITS = {
   headBytes: 16 << 10,
   /** Of a request without a token. */
