@@ -51,6 +51,7 @@ networks:
 
 volumes:
   pgdata:
+  redisdata:
 
 secrets:
   db_password: { file: ./db-password.txt }

@@ -15,13 +15,13 @@ x-app: &app
 
 services:
   db:
-    image: postgres:15-alpine
+    image: postgres:18-alpine
     environment:
       POSTGRES_USER: shop
       POSTGRES_DB: shop
       POSTGRES_PASSWORD_FILE: /run/secrets/db_password
     secrets: [db_password]
-    volumes: ['pgdata:/var/lib/postgresql/data']
+    volumes: ['pgdata:/var/lib/postgresql']
     networks: [back]
     healthcheck:
       # Over TCP: while the image initializes the database, a temporary server answers on the socket.
@@ -32,8 +32,8 @@ services:
     stop_grace_period: 1m
 
   redis:
-    image: redis:7-alpine
-    volumes: [{ type: tmpfs, target: /data }]
+    image: redis:8-alpine
+    volumes: ['redisdata:/data']
     networks: [back]
     healthcheck:
       test: [CMD, redis-cli, ping]
@@ -95,6 +95,7 @@ networks:
 
 volumes:
   pgdata:
+  redisdata:
 
 secrets:
   db_password: { file: ./db-password.txt }

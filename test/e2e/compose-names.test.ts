@@ -10,7 +10,7 @@ import { until } from '../support/until.ts';
 const LONG = 'post-process-forwarder-issue-platform-occurrences-consumer-errors';
 
 const redis = (host: string, more: object = {}) => ({
-  image: 'redis:7-alpine',
+  image: 'redis:8-alpine',
   stop_signal: 'SIGKILL',
   restart: 'always',
   deploy: { placement: { constraints: [`node.hostname==${host}`] } },

@@ -6,6 +6,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { bootGuideLab } from '../support/guides/lab.ts';
 import { GUIDES, stepsToRun } from '../support/guides/pages.ts';
+import { TESTING_ENV } from '../support/guides/previews.ts';
 import { Reader } from '../support/guides/reader.ts';
 import { whyNoLaptop } from '../support/laptop.ts';
 import { missingCommands } from '../support/run.ts';
@@ -112,7 +113,9 @@ async function ci(reader: Reader): Promise<void> {
     'compose.override.yaml',
     'services: { web: { command: [exit] }, db: { command: [exit] } }\n',
   );
+  await reader.write('testing.env', TESTING_ENV);
   await reader.upTo('skein deploy shop-staging');
+  await reader.type('skein env ls --stack shop-staging', { prints: /DATABASE_URL/ });
   await reader.type('skein deploy', { code: 2, prints: /cannot choose a stack/ });
   await reader.type(`git init -qb main; ${COMMIT}`);
   await reader.upTo('--atomic');
@@ -241,9 +244,9 @@ async function upgrades(reader: Reader): Promise<void> {
   await reader.run('problems', { waits: true });
   // The test images have one version of Postgres.
   for (const server of reader.lab.servers.slice(1))
-    await server.sh('docker tag postgres:15-alpine postgres:17-alpine');
+    await server.sh('docker tag postgres:18-alpine postgres:19-alpine');
   await reader.upTo('--service db');
-  await reader.type("sed -i '/^  pgdata17:/d; s/^  pgdata:/  pgdata17:/' compose.yaml");
+  await reader.type("sed -i '/^  pgdata19:/d; s/^  pgdata:/  pgdata19:/' compose.yaml");
   await reader.run('--service db', { isDangerous: true });
   await reader.run('service start');
   await assertData(reader, 'shop');

@@ -12,7 +12,7 @@ import { until } from '../support/until.ts';
 
 const POOL = '/var/lib/docker/skein-pool';
 
-const IMAGE = 'redis:7-alpine';
+const IMAGE = 'redis:8-alpine';
 
 const STACK = `services:
   db:

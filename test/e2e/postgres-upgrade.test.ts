@@ -26,13 +26,16 @@ import { until } from '../support/until.ts';
 const WAIT_MS = 120_000;
 const HOST = 'shop.example.com';
 const guide = (name: string): string => readFileSync(`docs/guides/${name}.md`, 'utf8');
-const COMPOSE_FILE = /^# compose\.yaml\n[^`]+/m.exec(guide('database'))?.[0] ?? assert.fail();
+/** With a version from before 18, so that the upgrade also changes the volume's path. */
+const COMPOSE_FILE = (/^# compose\.yaml\n[^`]+/m.exec(guide('database'))?.[0] ?? assert.fail())
+  .replace('postgres:18', 'postgres:15')
+  .replace('/var/lib/postgresql', '$&/data');
 const SECTION = guide('upgrades').split(/^## Upgrade Postgres.*/m)[1] ?? assert.fail();
 const BLOCKS = [...SECTION.matchAll(/```(sh|yaml)\n([^`]+)```/g)];
 
 /** The application of the database guide. It answers "stored" only after the commit. */
 const APPLICATION = {
-  Dockerfile: `FROM postgres:15-alpine
+  Dockerfile: `FROM postgres:18-alpine
 COPY order /www/cgi-bin/order
 RUN chmod +x /www/cgi-bin/order
 CMD ["sh", "-c", "trap exit INT TERM; busybox httpd -f -p 8000 -h /www & wait"]
@@ -76,7 +79,7 @@ test("the guide's Postgres upgrade loses no acknowledged row", { skip }, async (
     undo,
   }).start();
   await engine.docker('load', `--input=${join(imagesDirectory(), 'postgres.tar')}`);
-  await engine.docker('tag', 'postgres:15-alpine', 'postgres:17-alpine');
+  await engine.docker('tag', 'postgres:18-alpine', 'postgres:19-alpine');
   using swarm = new Swarm(socket);
   await swarm.readyNode('one', WAIT_MS);
 
@@ -133,7 +136,10 @@ test("the guide's Postgres upgrade loses no acknowledged row", { skip }, async (
     const named = '-c compose.yaml -c compose.override.yaml';
     for (const [, kind, text = ''] of BLOCKS) {
       if (kind === 'yaml') {
-        write('compose.override.yaml', text.replaceAll(/^ {3}/gm, ''));
+        write(
+          'compose.override.yaml',
+          text.replaceAll(/^ {3}/gm, '').replace('volumes: [', 'volumes: !override ['),
+        );
       } else {
         // The page asks the reader to confirm this deploy.
         t.diagnostic((await sh(text.replace('--service db', `$& --yes ${named}`))).stderr);
@@ -147,6 +153,6 @@ test("the guide's Postgres upgrade loses no acknowledged row", { skip }, async (
 
   const { stdout } = await sh("skein exec -T db -- psql -U shop -Atc 'select item from orders'");
   assert.deepEqual([...new Set(acknowledged).difference(new Set(stdout.split('\n')))], []);
-  assert.match((await sh('skein service inspect db')).stdout, /postgres:17-alpine[^]*pgdata17/);
+  assert.match((await sh('skein service inspect db')).stdout, /postgres:19-alpine[^]*pgdata19/);
   t.diagnostic(`${acknowledged.length} orders were acknowledged`);
 });

@@ -23,7 +23,7 @@ const WAIT_MS = 180_000;
 
 /** It lists the orders, and writes to an anonymous volume. Nobody uploads anything. */
 const APPLICATION = {
-  Dockerfile: `FROM postgres:15-alpine
+  Dockerfile: `FROM postgres:18-alpine
 COPY start orders /www/cgi-bin/
 VOLUME /state
 CMD ["sh", "/www/cgi-bin/start"]

@@ -8,7 +8,7 @@ import { Undo } from '../support/undo.ts';
 const fileOf = (word: string): string => `
 name: app
 services:
-  cache: { image: redis:7-alpine, volumes: ["rows:/data"] }
+  cache: { image: redis:8-alpine, volumes: ["rows:/data"] }
   web:
     build: { context: web }
     image: localhost:1/app_web
@@ -18,8 +18,8 @@ services:
     secrets: [key]
     volumes: ["uploads:/uploads"]
     depends_on: [cache]
-  backup: { image: redis:7-alpine, stop_signal: SIGKILL, entrypoint: sleep 999, volumes: ["uploads:/a:ro", "rows:/b:ro"] }
-  tools: { image: redis:7-alpine, profiles: [tools], entrypoint: redis-cli -h cache }
+  backup: { image: redis:8-alpine, stop_signal: SIGKILL, entrypoint: sleep 999, volumes: ["uploads:/a:ro", "rows:/b:ro"] }
+  tools: { image: redis:8-alpine, profiles: [tools], entrypoint: redis-cli -h cache }
 secrets: { key: { content: "key of ${word}" } }
 volumes: { uploads: {}, rows: {} }
 `;
@@ -36,7 +36,7 @@ test('[RUN6] a run takes its service from the files', { skip: whyNoLaptop() }, a
     const command = index === 0 ? ['cluster', 'init'] : ['node', 'add'];
     await skein(...command, `ssh://root@${address}`, ...SETUP);
   }
-  await laptop.sh('mkdir web; printf "FROM redis:7-alpine\\nENTRYPOINT []\\n" >web/Dockerfile');
+  await laptop.sh('mkdir web; printf "FROM redis:8-alpine\\nENTRYPOINT []\\n" >web/Dockerfile');
   await laptop.write('compose.yaml', fileOf('one'));
   async function run(...words: readonly string[]) {
     // There is no registry.

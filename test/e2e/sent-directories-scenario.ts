@@ -7,7 +7,7 @@ import { until } from '../support/until.ts';
 
 const FILE = `
 name: app
-x-idle: &idle { image: redis:7-alpine, stop_grace_period: 0s, entrypoint: sleep 999, deploy: { update_config: { monitor: 1s } } }
+x-idle: &idle { image: redis:8-alpine, stop_grace_period: 0s, entrypoint: sleep 999, deploy: { update_config: { monitor: 1s } } }
 services:
   web: { <<: *idle, user: redis, volumes: ["./conf:/conf", "./state:/state", "./plugins:/usr/local/share"] }
   reader: { <<: *idle, volumes: ["./conf:/conf:ro", "./conf/uploads:/uploads"] }

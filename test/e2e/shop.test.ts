@@ -16,7 +16,7 @@ import { assertNodeAlert } from '../support/shop/alerts.ts';
 import { serveThroughTraefik } from '../support/shop/docker-clients.ts';
 import { findLinesOfRemoved, queryInTerminal } from '../support/shop/operator.ts';
 import { ProblemLog } from '../support/shop/problems.ts';
-import { eventually, Shop, SHOP_DIRECTORY, whyNoShop } from '../support/shop/shop.ts';
+import { eventually, Shop, SHOP_DIRECTORY, shopFiles, whyNoShop } from '../support/shop/shop.ts';
 import { isServing } from '../support/shop/status.ts';
 import { Undo } from '../support/undo.ts';
 
@@ -147,7 +147,7 @@ async function deployBrokenRelease(shop: Shop): Promise<void> {
   cpSync(SHOP_DIRECTORY, release, { recursive: true });
   appendFileSync(join(release, 'app/server.ts'), "throw new Error('broken release');\n");
   const deploy = ['stack', 'deploy', '--prune', '--timeout=5m', 'shop'];
-  const { code, stdout, stderr } = await hosts.try(...deploy, '-c', join(release, 'compose.yaml'));
+  const { code, stdout, stderr } = await hosts.try(...deploy, ...shopFiles(release));
   assert.notEqual(code, 0);
   assert.match(stdout + stderr, /rolled back/);
   assert.match(stdout + stderr, /Error: broken release/);

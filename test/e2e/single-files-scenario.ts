@@ -15,12 +15,12 @@ const fileOf = (version: number, large = ''): string => `
 name: files
 services:
   web:
-    image: redis:7-alpine
+    image: redis:8-alpine
     entrypoint: sh /server.sh
     environment: { V: ${version} }
     volumes: ["./app.db:/data/app.db", "./server.sh:/server.sh:ro", "./busybox:/busybox:ro", "./key:/key:ro", "./app.ini:/app.ini"]
     x-skein: { routes: [{ host: files.test, port: 80, tls: "off" }] }
-  large: { image: redis:7-alpine, user: redis, stop_grace_period: 0s, entrypoint: sleep 999, deploy: { update_config: { monitor: 1s } }, volumes: [${large}] }
+  large: { image: redis:8-alpine, user: redis, stop_grace_period: 0s, entrypoint: sleep 999, deploy: { update_config: { monitor: 1s } }, volumes: [${large}] }
 `;
 
 const FILL = String.raw`git init -q; printf 'app.db\nkey\nbusybox\n' >.gitignore; cp "$(command -v busybox)" .

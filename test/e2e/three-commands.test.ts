@@ -40,7 +40,7 @@ const LOCAL_STACK = `services:
 /** The image has other files in /usr/local/bin, which the mount must hide. */
 const BINDS_STACK = `services:
   app:
-    image: redis:7-alpine
+    image: redis:8-alpine
     entrypoint: [sh, -c, 'cat /data/note >>/data/starts; exec sleep 900']
     stop_grace_period: 0s
     volumes: [./data:/data, ./note:/data/note, ./tools:/usr/local/bin:ro]

@@ -143,7 +143,7 @@ async function assertRestored(shop: Shop, { transactions, orders }: Backup): Pro
 
 async function readWithRestic(hosts: Hosts, { id }: Backup): Promise<void> {
   const key = await hosts.skein('backup', 'key', VOLUME);
-  const script = `${key}"$0" --no-cache dump ${id} /_data/PG_VERSION`;
+  const script = `${key}"$0" --no-cache dump ${id} /_data/18/docker/PG_VERSION`;
   const restic = join(BACKUP_PROGRAMS, 'restic');
   const command = [...hosts.manager.namespace.prefix, 'sh', '-c', script, restic];
   const { stdout, stderr } = await tryRun('env', ...CREDENTIALS, ...command);
@@ -183,9 +183,9 @@ async function firstCluster(t: TestContext, vault: Vault): Promise<Backup> {
       `--to=${name}`,
     );
     const data = await engine.docker('volume', 'inspect', '--format={{.Mountpoint}}', 'copy');
-    assert.ok(existsSync(join(data, 'PG_VERSION')));
-    const run = ['run', '-v', 'copy:/var/lib/postgresql/data', '--entrypoint=touch', 'shop_db'];
-    await hosts.skein(...run, '--', '/var/lib/postgresql/data/from-run');
+    assert.ok(existsSync(join(data, '18/docker/PG_VERSION')));
+    const run = ['run', '-v', 'copy:/var/lib/postgresql', '--entrypoint=touch', 'shop_db'];
+    await hosts.skein(...run, '--', '/var/lib/postgresql/from-run');
     assert.ok(existsSync(join(data, 'from-run')));
     // It would be lost with the hosts, and has no backup.
     await hosts.skein('volume', 'rm', '--yes', 'copy');

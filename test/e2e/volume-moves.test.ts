@@ -377,7 +377,7 @@ describe('a busy database and its volume', { skip: whyNoShop() ?? false }, () =>
     );
     const volumes = join(lab.folder(home.name), 'data/volumes');
     const aside = `${VOLUME}.skein-${setAside.find(isOld)?.directory}`;
-    assert.ok(existsSync(join(volumes, aside, '_data/PG_VERSION')));
+    assert.ok(existsSync(join(volumes, aside, '_data/18/docker/PG_VERSION')));
     assert.ok(!existsSync(join(volumes, VOLUME)));
     await settled();
   });

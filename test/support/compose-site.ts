@@ -116,13 +116,19 @@ export type ComposeSite = Laptop & {
   readonly compose: (...words: readonly string[]) => Promise<string>;
 };
 
-/** Publishes the stand-in for Postgres. Each version has another digest. */
+/** Publishes the stand-in for Postgres 15. Each version has another digest. */
 function publish(registry: TestRegistry, version: string): string {
   const archive = join(imagesDirectory(), 'postgres.tar');
   const read = (name: string): Buffer =>
     execFileSync('tar', ['-xOf', archive, name], { maxBuffer: 2 ** 30 });
-  const config = JSON.stringify({ ...JSON.parse(String(read('config.json'))), author: version });
-  return registry.putImage('postgres', 'latest', Buffer.from(config), read('layer.tar'));
+  const config = JSON.stringify({ ...JSON.parse(String(read('older.json'))), author: version });
+  return registry.putImage(
+    'postgres',
+    'latest',
+    Buffer.from(config),
+    read('layer.tar'),
+    read('data.tar'),
+  );
 }
 
 export async function bootComposeSite(undo: Undo, registry: TestRegistry): Promise<ComposeSite> {

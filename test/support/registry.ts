@@ -69,7 +69,12 @@ export class TestRegistry implements AsyncDisposable {
   }
 
   /** Stores an image of one layer, which is a tar archive, and returns its digest. */
-  putImage(name: string, tag: string, config: Uint8Array, layer: Uint8Array): string {
+  putImage(
+    name: string,
+    tag: string,
+    config: Uint8Array,
+    ...layers: readonly Uint8Array[]
+  ): string {
     const blob = (mediaType: string, bytes: Uint8Array) => {
       const digest = digestOf(bytes);
       this.#content.set(`${name}/blobs/${digest}`, bytes);
@@ -79,9 +84,9 @@ export class TestRegistry implements AsyncDisposable {
       schemaVersion: 2,
       mediaType: MANIFEST_TYPE,
       config: blob('application/vnd.docker.container.image.v1+json', config),
-      layers: [
+      layers: layers.map((layer) =>
         blob('application/vnd.docker.image.rootfs.diff.tar.gzip', gzipSync(layer, { level: 0 })),
-      ],
+      ),
     });
   }
 

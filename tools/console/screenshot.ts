@@ -15,7 +15,7 @@ import { Undo } from '../../test/support/undo.ts';
 const REPORTS = `
 services:
   queue:
-    image: redis:7-alpine
+    image: redis:8-alpine
   export:
     image: node:26-alpine
     command: [node, -e, 'setInterval(() => {}, 1000)']

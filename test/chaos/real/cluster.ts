@@ -255,7 +255,7 @@ export class Cluster {
       PERIOD_MS: periodMs,
       OUTSIDE: webhookUrl,
       POOLED: traits.includes('pooled'),
-      DB_IMAGE: traits.includes('registry') ? await this.#startRegistry() : 'postgres:15-alpine',
+      DB_IMAGE: traits.includes('registry') ? await this.#startRegistry() : 'postgres:18-alpine',
       RECOVERY_SECONDS: recoveryMsOf(traits) / 1000,
       CHECK_INTERVAL: `${intervalMs}ms`,
       CHECK_RETRIES: retries,
@@ -274,8 +274,8 @@ export class Cluster {
       if (this.isRegistryDown) socket.destroy();
       return this.isRegistryDown;
     };
-    const digest = registry.putImage('db', '15', read('config.json'), read('layer.tar'));
-    return `${registry.host}/db:15@${digest}`;
+    const digest = registry.putImage('db', '18', read('config.json'), read('layer.tar'));
+    return `${registry.host}/db:18@${digest}`;
   }
 
   /** Starts Skein on `host` as a new node, and waits until it is ready. */

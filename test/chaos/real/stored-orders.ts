@@ -9,19 +9,20 @@ import { shell } from './lab/shell.ts';
 import { VOLUME } from './observations.ts';
 import { eventually } from './remaining.ts';
 
+const PGDATA = '_data/18/docker';
 /** The tests' image is made from this machine's installation. */
-const POSTGRES = '/usr/lib/postgresql/$(cat _data/PG_VERSION)/bin/postgres';
+const POSTGRES = `/usr/lib/postgresql/$(cat ${PGDATA}/PG_VERSION)/bin/postgres`;
 
 /** `ids` has the backup's ID and that of its restore point. */
 export type Backup = { readonly id: string; readonly ids: readonly string[] };
 
-/** @param fill a script that creates the data directory `_data` in the working directory */
+/** @param fill a script that creates the volume's directory `_data` in the working directory */
 async function ordersIn(fill: string): Promise<string[]> {
   using scratch = mkdtempDisposableSync('/run/orders-');
   const items = await shell(`cd ${scratch.path}; ${fill} >&2
-    rm -f _data/postmaster.pid; chown -R nobody .; chmod 700 _data
+    rm -f ${PGDATA}/postmaster.pid; chown -R nobody .; chmod 700 ${PGDATA}
     echo "COPY orders TO '$PWD/items'" |
-      setpriv --reuid=nobody ${POSTGRES} --single -F -c exit_on_error=on -D _data shop >&2
+      setpriv --reuid=nobody ${POSTGRES} --single -F -c exit_on_error=on -D ${PGDATA} shop >&2
     cat items`);
   return items.split('\n');
 }

@@ -26,7 +26,7 @@ const PROJECT = {
   'compose.yaml': COMPOSE_FILE.replace('example.com', 'example.test'),
   'timers.yaml': 'x-skein: { copies: { every: 10s, after: 30s } }\n',
   '.env': 'DB_PASSWORD=example\n',
-  Dockerfile: 'FROM postgres:15-alpine\nCOPY start /start\nCMD ["sh", "/start"]\n',
+  Dockerfile: 'FROM postgres:18-alpine\nCOPY start /start\nCMD ["sh", "/start"]\n',
   start: `orders() {
   echo 'create table if not exists orders (file text);'
   while sleep 0.05; do

@@ -16,6 +16,9 @@ export const MIGRATION = `services:
       db: { condition: service_healthy }
 `;
 
+/** The guides' file of values that are not secret. An import needs the password that it refers to. */
+export const TESTING_ENV = 'DATABASE_URL=postgres://shop:${DB_PASSWORD}@db/shop\n';
+
 /** `/leak` stops at 1.5 GiB, so that a missing limit fails the test instead of the machine. */
 export const APPLICATION = {
   Dockerfile: `FROM node:26-alpine

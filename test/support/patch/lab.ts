@@ -22,7 +22,7 @@ const POLL_MS = 200;
 
 /** `order?N` responds with N once that order is committed. */
 const APPLICATION = {
-  Dockerfile: `FROM postgres:15-alpine
+  Dockerfile: `FROM postgres:18-alpine
 COPY start order /www/cgi-bin/
 CMD ["sh", "/www/cgi-bin/start"]
 `,

@@ -11,7 +11,7 @@ import { imagesDirectory } from '../images.ts';
 import { until } from '../until.ts';
 import { SHOP_DIRECTORY } from './shop.ts';
 
-const IMAGE = 'postgres:15-alpine';
+const IMAGE = 'postgres:18-alpine';
 const PASSWORD_FILE = join(SHOP_DIRECTORY, 'db-password.txt');
 
 const INSERT =
@@ -34,13 +34,13 @@ export const loadPostgres = (engine: DockerEngine): Promise<string> =>
 
 /** The shop's `db` with its port published. It is on no overlay network, so it can run on both kinds of node. */
 export function writeDatabaseFile(directory: string): string {
-  const { services, volumes } = parse(readFileSync(join(SHOP_DIRECTORY, 'compose.yaml'), 'utf8'));
+  const { services } = parse(readFileSync(join(SHOP_DIRECTORY, 'compose.yaml'), 'utf8'));
   const { networks: _, healthcheck, ...db } = services.db;
   const own = { network_mode: 'bridge', ports: ['5432:5432'] };
   const file = join(directory, 'compose.yaml');
   const compose = {
     services: { db: { ...db, healthcheck: { ...healthcheck, interval: '1s' }, ...own } },
-    volumes: Object.fromEntries(Object.keys(volumes).map((name) => [name, {}])),
+    volumes: { pgdata: {} },
     secrets: { db_password: { file: PASSWORD_FILE } },
   };
   writeFileSync(file, stringify(compose));

@@ -12,6 +12,12 @@ import { isServing, type TaskRow, watchOutages } from './status.ts';
 
 export const SHOP_DIRECTORY = join(import.meta.dirname, '../../../examples/shop');
 
+/** The flags that deploy the example, or its copy in `directory`. */
+export const shopFiles = (directory: string): readonly string[] =>
+  [join(directory, 'compose.yaml'), join(import.meta.dirname, 'redis-in-memory.yaml')].flatMap(
+    (file) => ['-c', file],
+  );
+
 /** The long-running services and their replicas. */
 const REPLICAS = { shop_db: 1, shop_redis: 1, shop_web: 3, shop_proxy: 2 } as const;
 type ServiceName = keyof typeof REPLICAS;
@@ -57,11 +63,11 @@ export class Shop implements AsyncDisposable {
     return this.#customers ?? assert.fail('the shop is not open');
   }
 
-  /** Deploys the example, by default unchanged, and lets the customers in. */
+  /** Deploys the example, and lets the customers in. */
   async open(directory = SHOP_DIRECTORY): Promise<void> {
     await this.#explained(async () => {
-      const file = join(directory, 'compose.yaml');
-      await this.hosts.skein('stack', 'deploy', '--strict', '--timeout=5m', '-c', file, 'shop');
+      const files = shopFiles(directory);
+      await this.hosts.skein('stack', 'deploy', '--strict', '--timeout=5m', ...files, 'shop');
       this.#customers = new Customers(this.hosts.all);
       await this.healthy();
     });

@@ -51,37 +51,58 @@ add_user() {
   for directory in "${@:3}"; do install -d -o "$2" -g "$2" "$root$directory"; done
 }
 
-# TAG CONFIG: writes the archive of $image, with $root as its only layer and this JSON as its settings.
-pack() {
-  local archive=$work/$image.archive digest
-  mkdir "$archive"
-  tar -C "$root" --numeric-owner -cf "$archive/layer.tar" .
-  digest=$(sha256sum "$archive/layer.tar" | cut -d' ' -f1)
-  printf '{"os":"linux","architecture":"%s","created":"%s","config":%s,"rootfs":{"type":"layers","diff_ids":["sha256:%s"]}}' \
-    "$(dpkg --print-architecture)" "$(date -u +%FT%TZ)" "$2" "$digest" >"$archive/config.json"
-  printf '[{"Config":"config.json","RepoTags":["%s"],"Layers":["layer.tar"]}]' "$1" >"$archive/manifest.json"
-  tar -C "$archive" -cf "$out/$image.tar" manifest.json config.json layer.tar
+# NAME: writes $root as a layer in the archive of $image.
+add_layer() {
+  tar -C "$root" --numeric-owner -cf "$archive/$1" .
 }
 
-build_postgres() {
-  local version
-  version=$(apt-cache depends postgresql | sed -n 's/.*Depends: postgresql-\([0-9]*\)$/\1/p')
-  unpack "postgresql-$version" "postgresql-client-$version" tzdata gosu
-  add_user postgres 70 /var/lib/postgresql /var/lib/postgresql/data /run/postgresql
-  printf "listen_addresses = '*'\njit = off\n" >>"$root/usr/share/postgresql/$version/postgresql.conf.sample"
-  install "$here/postgres-entrypoint.sh" "$root/usr/local/bin/docker-entrypoint.sh"
-  pack postgres:15-alpine '{
-    "Env": ["PATH=/usr/local/bin:/usr/lib/postgresql/'"$version"'/bin:/usr/sbin:/usr/bin", "PGDATA=/var/lib/postgresql/data"],
-    "Volumes": {"/var/lib/postgresql/data": {}}, "ExposedPorts": {"5432/tcp": {}}, "StopSignal": "SIGINT",
+# FILE TAG CONFIG LAYER...: adds an image to that archive, with this JSON in FILE as its settings.
+add_image() {
+  local digests
+  digests=$(cd "$archive" && sha256sum "${@:4}" | sed 's/ .*/"/; s/^/"sha256:/' | paste -sd,)
+  printf '{"os":"linux","architecture":"%s","created":"%s","config":%s,"rootfs":{"type":"layers","diff_ids":[%s]}}' \
+    "$(dpkg --print-architecture)" "$(date -u +%FT%TZ)" "$3" "$digests" >"$archive/$1"
+  printf '{"Config":"%s","RepoTags":["%s"],"Layers":[%s]}\n' "$1" "$2" "$(printf '"%s"\n' "${@:4}" | paste -sd,)" >>"$archive.entries"
+}
+
+# TAG CONFIG: adds an image that has $root as its only layer.
+pack() {
+  add_layer layer.tar
+  add_image config.json "$1" "$2" layer.tar
+}
+
+# PROGRAM_VERSION MAJOR VOLUME PGDATA
+postgres_config() {
+  echo '{
+    "Env": ["PATH=/usr/local/bin:/usr/lib/postgresql/'"$1"'/bin:/usr/sbin:/usr/bin", "PG_MAJOR='"$2"'", "PGDATA='"$4"'"],
+    "Volumes": {"'"$3"'": {}}, "ExposedPorts": {"5432/tcp": {}}, "StopSignal": "SIGINT",
     "Entrypoint": ["docker-entrypoint.sh"], "Cmd": ["postgres"]
   }'
 }
 
+# The public image moved its VOLUME and its data in version 18. Both layouts get a stand-in, with the same program.
+build_postgres() {
+  local version home=/var/lib/postgresql
+  version=$(apt-cache depends postgresql | sed -n 's/.*Depends: postgresql-\([0-9]*\)$/\1/p')
+  unpack "postgresql-$version" "postgresql-client-$version" tzdata gosu
+  add_user postgres 70 $home /run/postgresql
+  chmod 1777 "$root$home"
+  printf "listen_addresses = '*'\njit = off\n" >>"$root/usr/share/postgresql/$version/postgresql.conf.sample"
+  install "$here/postgres-entrypoint.sh" "$root/usr/local/bin/docker-entrypoint.sh"
+  pack postgres:18-alpine "$(postgres_config "$version" 18 $home $home/18/docker)"
+
+  root=$work/postgres-data
+  install -d -o 70 -g 70 -m 1777 "$root$home" "$root$home/data"
+  add_layer data.tar
+  add_image older.json postgres:15-alpine "$(postgres_config "$version" 15 $home/data $home/data)" layer.tar data.tar
+}
+
+# The public image has had no VOLUME since 8.6.
 build_redis() {
   unpack redis-server redis-tools gosu
   add_user redis 999 /data
   install "$here/redis-entrypoint.sh" "$root/usr/local/bin/docker-entrypoint.sh"
-  pack redis:7-alpine '{
+  pack redis:8-alpine '{
     "WorkingDir": "/data", "ExposedPorts": {"6379/tcp": {}},
     "Entrypoint": ["docker-entrypoint.sh"], "Cmd": ["redis-server"]
   }'
@@ -106,5 +127,9 @@ build_node() {
 
 for image in postgres redis nginx node; do
   root=$work/$image
+  archive=$work/$image.archive
+  mkdir "$archive"
   "build_$image"
+  echo "[$(paste -sd, "$archive.entries")]" >"$archive/manifest.json"
+  (cd "$archive" && tar -cf "$out/$image.tar" -- *)
 done

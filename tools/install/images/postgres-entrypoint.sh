@@ -13,6 +13,14 @@ if [ "$(id -u)" = 0 ]; then
 fi
 
 if [ ! -s "$PGDATA/PG_VERSION" ]; then
+  # As in the public image since 18, an older version's data or mount does not lead to an empty database.
+  if [ "$PGDATA" = "/var/lib/postgresql/$PG_MAJOR/docker" ] && {
+    find /var/lib/postgresql -maxdepth 3 -name PG_VERSION | grep . ||
+      grep ' /var/lib/postgresql/data ' /proc/self/mountinfo
+  } >&2; then
+    echo 'Error: in 18+, place a single mount at /var/lib/postgresql, without the data of another version' >&2
+    exit 1
+  fi
   [ -z "$POSTGRES_PASSWORD_FILE" ] || POSTGRES_PASSWORD=$(cat "$POSTGRES_PASSWORD_FILE")
   user=${POSTGRES_USER:-postgres}
   database=${POSTGRES_DB:-$user}

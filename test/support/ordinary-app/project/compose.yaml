@@ -60,7 +60,7 @@ services:
       start_period: 2m
 
   redis:
-    image: redis:7-alpine
+    image: redis:8-alpine
     command: redis-server --appendonly yes
     restart: unless-stopped
     volumes: ['queue:/data']
