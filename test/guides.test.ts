@@ -22,7 +22,7 @@ const commandsIn = (page: string): readonly string[] =>
   (
     page
       .replaceAll(/```text\n[^]*?```/g, '')
-      .match(/(?<=^ *(?:ssh \S+ |[^`\n]* \| )?|`)skein [a-z][^`\n]*/gm) ?? []
+      .match(/(?<=^ *(?:ssh \S+ |SKEIN_SOCKET=\S+ |[^`\n]* \| )?|`)skein [a-z][^`\n]*/gm) ?? []
   ).map((line) => line.replace(/ +[#<>] .*/, '').replace('NUMBER', '1'));
 
 const yamlIn = (page: string): readonly string[] => page.match(/(?<=```yaml\n)[^`]+/g) ?? [];
@@ -71,7 +71,12 @@ const REFERENCE = ['ci', 'moving', 'troubleshooting'].map(
   (topic) => `docs/reference/${topic}-rules.md`,
 );
 
-for (const path of ['README.md', ...globSync('docs/guides/*.md'), ...REFERENCE]) {
+for (const path of [
+  'README.md',
+  ...globSync('docs/guides/*.md'),
+  'docs/operate/access.md',
+  ...REFERENCE,
+]) {
   test(`the commands in ${path} parse`, async () => {
     const page = read(path);
     const commands = commandsIn(page);

@@ -9,7 +9,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { commandsIn } from '../support/cluster-file-lab.ts';
 import { bootGuideLab } from '../support/guides/lab.ts';
 import { stepsToRun } from '../support/guides/pages.ts';
-import { APPLICATION, GH, MIGRATION, scriptOf } from '../support/guides/previews.ts';
+import { APPLICATION, GH, MIGRATION, scriptOf, TESTING_ENV } from '../support/guides/previews.ts';
 import { type Expected, Reader } from '../support/guides/reader.ts';
 import { whyNoLaptop } from '../support/laptop.ts';
 import { MemoryCgroup } from '../support/memory-cgroup.ts';
@@ -64,7 +64,7 @@ async function assertPreviews(
 async function setUp(reader: Reader): Promise<void> {
   const { lab } = reader;
   const [servers = ''] = readFileSync('examples/cluster.yaml', 'utf8').split('dns_providers:');
-  const files = { ...APPLICATION, 'cluster.yaml': lab.adapt(servers) };
+  const files = { ...APPLICATION, 'testing.env': TESTING_ENV, 'cluster.yaml': lab.adapt(servers) };
   for (const [name, text] of Object.entries(files)) await reader.write(name, text);
   const [database] = stepsToRun('database').filter(({ kind }) => kind === 'compose');
   const staging = stepsToRun('ci').filter(({ kind }) => kind === 'compose');
@@ -101,6 +101,30 @@ async function guide(reader: Reader): Promise<void> {
   await reader.run('skein logs', { prints: /listening/, waits: true });
 }
 
+async function codingAgent(reader: Reader): Promise<void> {
+  await reader.turnTo('docs/operate/access.md', 'Coding agents');
+  await reader.type(
+    String.raw`printf 'Host %s\nHostName 203.0.113.1\nIdentityFile ~/.ssh/%s\n' agent-read{,} agent-try{,} >> ~/.ssh/config`,
+  );
+  await reader.run('stack ps', { prints: /^\{.*"shop_db\.1".*\}$/m });
+  await reader.run('problems');
+  await reader.run('skein logs', { prints: /listening/ });
+  await reader.run('skein deploy', { prints: /^https:\/\/shop-pr-agent\.preview\.test$/m });
+  const [reads, tries] = [
+    'SKEIN_SOCKET=ssh://root@agent-read',
+    'SKEIN_SOCKET=ssh://root@agent-try',
+  ];
+  for (const env of [reads, tries])
+    await reader.type('skein service restart shop_web', {
+      env,
+      code: 1,
+      prints: /with token agent-/,
+    });
+  const remove = 'skein stack rm --volumes shop-pr-agent';
+  await reader.inline(remove, { env: tries, code: 2, prints: /shop-pr-agent_pgdata[^]*Add --yes/ });
+  await reader.type(`${remove} --yes`, { env: tries });
+}
+
 async function twoPreviews(reader: Reader): Promise<void> {
   for (const number of [2, 3]) {
     await commitVersion(reader, `pr${number}`);
@@ -122,7 +146,7 @@ async function twoPreviews(reader: Reader): Promise<void> {
 async function otherCommands(reader: Reader): Promise<void> {
   const withKey = (line: string, prints: RegExp, more: Expected = {}): Promise<string> =>
     reader.type(line, { env: KEY, prints, ...more });
-  await withKey('skein stack diff shop-pr-2', /Variables: 1 from the cluster/);
+  await withKey('skein stack diff shop-pr-2', /Variables: 2 from the cluster/);
   await withKey('skein run shop-pr-2_web -- wget -qO- http://web:8000/', /order2 sample/);
   await commitVersion(reader, 'undeployed');
   await withKey('skein run --build shop-pr-2_web -- cat /app/server.js', /version undeployed/);
@@ -322,6 +346,7 @@ test('previews beside production', { skip, timeout: 2_400_000 }, async (t) => {
   const steps = {
     'the cluster has production and staging': setUp,
     'the guide works': () => reader.follow('previews', guide),
+    'a coding agent reads production, and changes only a preview': codingAgent,
     'two previews serve their own code and data': twoPreviews,
     'a small change is timed against staging': () => measure(reader, t),
     "the key's other commands reach a preview, and no other stack": otherCommands,
