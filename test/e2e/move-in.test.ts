@@ -1,15 +1,24 @@
-/** A site moves from Docker Compose to Skein on its own server, under load, after several attempts that fail. */
+/**
+ * A site moves from Docker Compose to Skein under load: on its own server, after several attempts that fail, and with
+ * the guides' commands to another server and back to Compose.
+ */
 import assert from 'node:assert/strict';
+import { cpSync } from 'node:fs';
 import { test } from 'node:test';
+import { whyNoDisk } from '../../src/workers/volumes/testing/fake-engine.ts';
 import { hasCompose, NO_COMPOSE } from '../compose/docker-compose.ts';
+import { mountBtrfs } from '../support/btrfs-disk.ts';
 import {
   assertVisits,
   bootComposeSite,
+  installCompose,
   SERVER_DIRECTORY,
   siteFile,
+  Typist,
   Visitors,
 } from '../support/compose-site.ts';
-import { whyNoLaptop } from '../support/laptop.ts';
+import { readGuide } from '../support/guides/pages.ts';
+import { SETUP, whyNoLaptop } from '../support/laptop.ts';
 import { TestRegistry } from '../support/registry.ts';
 import { Undo } from '../support/undo.ts';
 import { until } from '../support/until.ts';
@@ -34,12 +43,13 @@ test('a site moves from Compose to Skein', { skip, timeout: 1_200_000 }, async (
   await using registry = await TestRegistry.start();
   const site = await bootComposeSite(undo, registry);
   const { laptop, server, skein, compose, image, digest } = site;
+  await skein('cluster', 'init', `ssh://root@${server.address}`, ...SETUP);
   await server.sh(`head -c 100M /dev/urandom >${SERVER_DIRECTORY}/uploads/video
     fallocate -l 1G /var/lib/docker/volumes/blog_pgdata/_data/ballast`);
   await laptop.write('blog/uploads/video', 'of a run on the laptop\n');
   await laptop.write('blog/uploads/local', '');
 
-  await laptop.write('blog/compose.yaml', siteFile(image, 'route', server.address));
+  await laptop.write('blog/compose.yaml', siteFile(image, server.address));
   await using visitors = new Visitors(server.address);
 
   const names = async (filter: string): Promise<string> =>
@@ -176,4 +186,99 @@ test('a site moves from Compose to Skein', { skip, timeout: 1_200_000 }, async (
       await assertMoved();
     },
   );
+});
+
+/** The site's file with what Compose cannot take over by itself: a build, a stored variable and an external secret. */
+function withExtras(file: string, apiKey: object, dbImage?: string): string {
+  const project = JSON.parse(file);
+  const { db, web } = project.services;
+  db.image = dbImage ?? db.image;
+  delete web.image;
+  web.build = '.';
+  web.environment.PGPASSWORD = '${DB_PASSWORD:?}';
+  web.secrets = ['api_key'];
+  const secrets = { api_key: apiKey };
+  return JSON.stringify({ ...project, secrets, 'x-skein': { variables: 'cluster' } });
+}
+
+const withPool = { skip: skip || whyNoDisk('btrfs'), timeout: 1_200_000 };
+
+test('a site changes servers, and returns to Compose', withPool, async (t) => {
+  using undo = new Undo();
+  const disk = mountBtrfs(undo);
+  await using registry = await TestRegistry.start();
+  const site = await bootComposeSite(undo, registry);
+  const { laptop, server: old, skein, image, digest } = site;
+  const server = await site.addServer('two', 'nginx', 'busybox');
+  await registry.serveIn(server.namespace.prefix);
+  await skein('cluster', 'init', `ssh://root@${server.address}`, ...SETUP);
+  const routed = siteFile(image, old.address, server.address);
+  await laptop.write('blog/compose.yaml', withExtras(routed, { external: true }));
+  await laptop.write('blog/Dockerfile', `FROM ${image}\nENV BUILT_BY=skein\n`);
+  await laptop.sh(`cp skein /usr/local/bin/; cd blog; printf key | skein secret create api_key
+    echo DB_PASSWORD=example | skein env import -`);
+  await using visitors = new Visitors(old.address);
+  await visitors.served();
+
+  async function assertIntact(db: string, web: string): Promise<void> {
+    await visitors.served();
+    const idOf = async (name: string): Promise<string> =>
+      (await server.sh('docker ps -qf "name=$1"', name)).trim();
+    await assertVisits(server, await idOf(web), [...visitors.acknowledged]);
+    const running = await server.sh('docker inspect -f {{.Config.Image}} "$1"', await idOf(db));
+    assert.equal(running.trim().split('@')[1], digest);
+    const extras = 'echo $BUILT_BY $PGPASSWORD $(cat /run/secrets/api_key)';
+    const found = await server.sh('docker exec "$1" sh -c "$2"', await idOf(web), extras);
+    assert.equal(found, 'skein example key\n');
+  }
+
+  await t.test('the old server joins, hands the project over, and retires', async () => {
+    const [, section = ''] = readGuide('compose-project').split('## Change servers');
+    const typist = new Typist(section, laptop, 'blog');
+    typist.placeholders.set('OLD_SERVER', old.address).set('OLD_NODE', 'one');
+    await typist.through('node add', '--package=$HOME/skein --timeout=5m');
+    await typist.through('deploy', '--yes');
+    await visitors.served();
+    await site.compose('down');
+    visitors.address = server.address;
+    await visitors.served();
+    await typist.through('node retire', '--yes');
+    assert.deepEqual(typist.remaining, []);
+    assert.equal(await old.sh('docker ps -q'), '');
+    await assertIntact('blog_db', 'blog_web');
+  });
+
+  await t.test('the way back loses no visit, and keeps the images and the old files', async () => {
+    await skein('node', 'pool', 'create', 'two', '--directory', disk);
+    await skein('volume', 'move', '--pool', 'blog_pgdata');
+    await skein('volume', 'move', '--pool', 'blog_dir-uploads');
+    await visitors.served();
+    // The old server's directory, whose uploads are outdated.
+    cpSync(old.pathOf(SERVER_DIRECTORY), server.pathOf(SERVER_DIRECTORY), { recursive: true });
+    const outdated = await server.sh(`ls ${SERVER_DIRECTORY}/uploads`);
+    await installCompose(server);
+    const typist = new Typist(readGuide('back-to-compose'), server, SERVER_DIRECTORY);
+    const [dbImage, webImage = ''] = (await typist.through('service inspect')).split('\n');
+    typist.placeholders.set('WEB_IMAGE', webImage);
+    await typist.through('docker tag');
+    const edited = withExtras(siteFile(image), { file: '../blog-secrets/api_key' }, dbImage);
+    await server.write(`${SERVER_DIRECTORY}/compose.yaml`, edited);
+    // There is no Docker Hub, so the server has this image already.
+    assert.equal(typist.remaining.shift(), 'docker pull busybox');
+    assert.match(await typist.through('skein volume ls'), /^blog_dir-uploads .* yes$/m);
+    t.diagnostic(await typist.through('compose up'));
+    await assertIntact('blog-db-1', 'blog-web-1');
+    assert.equal(await server.sh(`ls ${SERVER_DIRECTORY}/../blog-uploads.old`), outdated);
+    assert.equal(await server.sh(`find ${SERVER_DIRECTORY}/uploads -name '.*'`), '');
+
+    const copies = await typist.through('docker volume ls');
+    t.diagnostic(copies);
+    assert.doesNotMatch(copies, /blog_(?:pgdata|dir-uploads)$/m);
+    assert.deepEqual(typist.remaining, []);
+    await assertIntact('blog-db-1', 'blog-web-1');
+    await server.sh('systemctl restart docker');
+    await assertIntact('blog-db-1', 'blog-web-1');
+    assert.equal(await server.sh('docker ps -a --format {{.Names}} | sort | xargs'), `${ALL}\n`);
+    assert.equal(await server.sh("systemctl list-units --no-legend --state=running 'skein-*'"), '');
+  });
 });

@@ -1,12 +1,10 @@
 /** A pool on a host with a real systemd, from a laptop. Such a host has no block devices, so its pool is a directory. */
 import assert from 'node:assert/strict';
-import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
-import { join } from 'node:path';
 import { test } from 'node:test';
 import { whyNoDisk } from '../../src/workers/volumes/testing/fake-engine.ts';
+import { mountBtrfs } from '../support/btrfs-disk.ts';
 import { LabNetwork } from '../support/lab-network.ts';
 import { bootLaptop, SETUP, whyNoLaptop } from '../support/laptop.ts';
-import { run } from '../support/run.ts';
 import { Undo } from '../support/undo.ts';
 import { until } from '../support/until.ts';
 
@@ -33,19 +31,7 @@ test(
   options,
   async () => {
     using undo = new Undo();
-    // The hosts have a /tmp of their own.
-    const top = mkdtempSync('/var/tmp/skein-pool-');
-    undo.add('remove the files', () => rmSync(top, { recursive: true }));
-    const disk = join(top, 'disk');
-    mkdirSync(disk);
-    run(
-      'sh',
-      '-ec',
-      'truncate -s 1G "$1.img"; mkfs.btrfs -q "$1.img"; mount -o loop "$1.img" "$1"',
-      'sh',
-      disk,
-    );
-    undo.add('unmount the disk', () => run('umount', '--lazy', disk));
+    const disk = mountBtrfs(undo);
     const { laptop, addServer, skein } = await bootLaptop(undo, new LabNetwork(undo), {
       stack: 'shop',
       images: [],

@@ -1,15 +1,16 @@
 /**
  * A site that Docker Compose runs on a server: Postgres, a web service that stores a row and a file for each request,
- * and nginx on port 80. The server is also a cluster's only node, which a laptop reaches through SSH.
+ * and nginx on port 80. A laptop reaches the server through SSH.
  */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { COMPOSE_DIRECTORY } from '../compose/docker-compose.ts';
+import { stepsIn } from './guides/pages.ts';
 import { imagesDirectory } from './images.ts';
 import { LabNetwork } from './lab-network.ts';
-import { bootLaptop, type Laptop, SETUP } from './laptop.ts';
+import { bootLaptop, type Laptop } from './laptop.ts';
 import { TestRegistry } from './registry.ts';
 import type { SshHost } from './ssh-hosts.ts';
 import type { Undo } from './undo.ts';
@@ -30,8 +31,9 @@ const NGINX = `server { listen 80; location / {
 
 const literal = (text: string): string => text.replaceAll('$', () => '$$');
 
-/** @param front what has port 80 */
-export function siteFile(image: string, front: 'proxy' | 'route', address: string): string {
+/** @param routed the addresses of routes. Without any, nginx has port 80 */
+export function siteFile(image: string, ...routed: readonly string[]): string {
+  const routes = routed.map((address) => `${address},tls=off`);
   const common = { image, restart: 'always' };
   const db = {
     ...common,
@@ -46,7 +48,7 @@ export function siteFile(image: string, front: 'proxy' | 'route', address: strin
     expose: [8000],
     depends_on: ['db'],
     volumes: ['./uploads:/uploads', { type: 'tmpfs', target: '/var/lib/postgresql/data' }],
-    ...(front === 'route' && { 'x-skein': { routes: [`${address},tls=off`] } }),
+    ...(routes.length > 0 && { 'x-skein': { routes } }),
   };
   const proxy = {
     image: 'nginx:stable-alpine',
@@ -56,20 +58,23 @@ export function siteFile(image: string, front: 'proxy' | 'route', address: strin
     depends_on: ['web'],
     volumes: ['./nginx.conf:/etc/nginx/conf.d/default.conf:ro'],
   };
-  const services = { db, web, ...(front === 'proxy' && { proxy }) };
+  const services = { db, web, ...(routes.length === 0 && { proxy }) };
   return JSON.stringify({ name: 'blog', services, volumes: { pgdata: {} } });
 }
 
 /** Sends one request after the other, and remembers which the site has acknowledged. */
 export class Visitors implements AsyncDisposable {
   readonly acknowledged: number[] = [];
+  /** What the site's DNS name points to. */
+  address: string;
   readonly #ending = new AbortController();
   readonly #visiting: Promise<void>;
   #lastMs = performance.now();
   #gapMs = 0;
 
   constructor(address: string) {
-    this.#visiting = this.#visit(address);
+    this.address = address;
+    this.#visiting = this.#visit();
   }
 
   /** Resolves with the longest time without an acknowledgement during `work`, once the site serves again. */
@@ -91,10 +96,10 @@ export class Visitors implements AsyncDisposable {
     await this.#visiting;
   }
 
-  async #visit(address: string): Promise<void> {
+  async #visit(): Promise<void> {
     for (let id = 1; !this.#ending.signal.aborted; id += 1) {
       const signal = AbortSignal.timeout(2000);
-      const answer = await fetch(`http://${address}/cgi-bin/store?${id}`, { signal })
+      const answer = await fetch(`http://${this.address}/cgi-bin/store?${id}`, { signal })
         .then((response) => response.text())
         .catch(String);
       if (answer === 'stored') {
@@ -131,19 +136,23 @@ function publish(registry: TestRegistry, version: string): string {
   );
 }
 
+export async function installCompose(server: SshHost): Promise<void> {
+  const program = join(COMPOSE_DIRECTORY, 'bin/docker-compose');
+  await server.sh('mkdir -p .docker/cli-plugins; ln -s "$1" .docker/cli-plugins/', program);
+}
+
 export async function bootComposeSite(undo: Undo, registry: TestRegistry): Promise<ComposeSite> {
   const lab = await bootLaptop(undo, new LabNetwork(undo, 'public'), { stack: 'blog', images: [] });
   const server = await lab.addServer('one', 'nginx');
   registry.scheme = 'none';
   for (const host of [server, lab.laptop]) await registry.serveIn(host.namespace.prefix);
   const [image, digest] = [`${registry.host}/postgres:latest`, publish(registry, 'old')];
-  await server.write(`${SERVER_DIRECTORY}/compose.yaml`, siteFile(image, 'proxy', server.address));
+  await server.write(`${SERVER_DIRECTORY}/compose.yaml`, siteFile(image));
   await server.write(`${SERVER_DIRECTORY}/nginx.conf`, NGINX);
-  const program = join(COMPOSE_DIRECTORY, 'bin/docker-compose');
+  await installCompose(server);
   const compose = (...words: readonly string[]): Promise<string> =>
-    server.sh(`cd ${SERVER_DIRECTORY}; exec "$@"`, program, ...words);
+    server.sh(`cd ${SERVER_DIRECTORY}; exec docker compose "$@"`, ...words);
   await compose('up', '-d');
-  await lab.skein('cluster', 'init', `ssh://root@${server.address}`, ...SETUP);
   const create = 'create table if not exists visits (id int)';
   await until('Postgres answers', WAIT_MS, () =>
     server.sh(`docker exec blog-web-1 psql -h db -U postgres -c '${create}'`),
@@ -162,4 +171,29 @@ export async function assertVisits(server: SshHost, web: string, ids: readonly n
     ids.filter((id) => counts.get(id)?.length !== 2),
     [],
   );
+}
+
+/** Types the commands of a guide on a host, in their order. */
+export class Typist {
+  /** The values of words in capitals, such as OLD_SERVER. */
+  readonly placeholders = new Map<string, string>();
+  readonly #host: SshHost;
+  readonly #directory: string;
+  readonly remaining: string[];
+
+  constructor(page: string, host: SshHost, directory: string) {
+    this.remaining = stepsIn(page).map(({ text }) => text);
+    this.#host = host;
+    this.#directory = directory;
+  }
+
+  /** Continues through the next command that contains `part`, which also gets `flags`. Returns its output. */
+  async through(part: string, flags = ''): Promise<string> {
+    const command = this.remaining.shift() ?? assert.fail(`the rest of the page has no "${part}"`);
+    const isLast = command.includes(part);
+    const line = command.replaceAll(/\b[A-Z_]+\b/g, (word) => this.placeholders.get(word) ?? word);
+    const script = `exec 2>&1 </dev/null; cd ${this.#directory}; ${line} ${isLast ? flags : ''}`;
+    const output = await this.#host.sh('bash -eo pipefail -c "$1"', script);
+    return isLast ? output : this.through(part, flags);
+  }
 }

@@ -10,6 +10,7 @@ export const GUIDES: readonly string[] =
 export const readGuide = (name: string): string => readFileSync(`docs/guides/${name}.md`, 'utf8');
 
 const FAILOVER = 'follows an outage of ten minutes; see test/e2e/ordinary-failover.test.ts';
+const COMPOSE = 'needs Docker Compose; test/e2e/move-in.test.ts runs it';
 const SWARM = 'starts from a Docker swarm; see test/e2e/takeover.test.ts';
 
 /** For each guide, the beginnings of the commands that are not run, and the reasons. */
@@ -25,7 +26,8 @@ const NOT_RUN: Readonly<Record<string, Readonly<Record<string, string>>>> = {
     'cat > /etc/apt': 'the servers have no unattended upgrades',
     'skein build --pull': 'needs a registry',
   },
-  'compose-project': { 'skein deploy': 'needs Docker Compose; test/e2e/move-in.test.ts runs it' },
+  'compose-project': { 'skein deploy': COMPOSE, 'skein node': COMPOSE },
+  'back-to-compose': { '': COMPOSE },
   'from-swarm': {
     'cat > /etc/default/skein-manager': SWARM,
     'systemctl enable': SWARM,
