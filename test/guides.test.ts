@@ -23,7 +23,7 @@ const commandsIn = (page: string): readonly string[] =>
     page
       .replaceAll(/```text\n[^]*?```/g, '')
       .match(/(?<=^ *(?:ssh \S+ |SKEIN_SOCKET=\S+ |[^`\n]* \| )?|`)skein [a-z][^`\n]*/gm) ?? []
-  ).map((line) => line.replace(/ +[#<>] .*/, '').replace('NUMBER', '1'));
+  ).map((line) => line.replace(/ +[#<>|] .*/, '').replace('NUMBER', '1'));
 
 const yamlIn = (page: string): readonly string[] => page.match(/(?<=```yaml\n)[^`]+/g) ?? [];
 
