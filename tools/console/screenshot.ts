@@ -23,6 +23,7 @@ page.setDefaultTimeout(WAIT_MS);
 const web = new ConsolePage(page);
 await page.goto((await hosts.skein('console', '--print')).trim());
 await web.row('shop_web').getByText('shop.test').waitFor();
+await page.getByText('No problems').waitFor();
 // A CPU figure needs two samples.
 for (const name of ['shop_web', 'shop_db', 'shop_redis']) {
   await web

@@ -21,19 +21,23 @@ import { until } from '../../test/support/until.ts';
 import { drawSvg, type Frame, type Line } from './svg.ts';
 
 const SITE = 'shop.test';
-const REPLICAS = 3;
+const REPLICAS = 4;
+/** The proxy prefers a local replica. With one on the manager, no request would go to the host that is killed. */
 const PROJECT = {
   'compose.yaml': `services:
   web:
     build: .
     expose: [8000]
-    deploy: { replicas: ${REPLICAS} }
+    deploy:
+      replicas: ${REPLICAS}
+      placement: { constraints: [node.role == worker] }
     x-skein:
       routes: [${SITE}]
 `,
   Dockerfile: 'FROM node:26-alpine\nCOPY server.js /\nCMD ["node", "/server.js"]\n',
-  'server.js':
-    "require('node:http').createServer((_, response) => response.end('ok')).listen(8000);\n",
+  'server.js': `const id = crypto.randomUUID();
+require('node:http').createServer((_, response) => response.end(id)).listen(8000);
+`,
 };
 
 const SPEED = 2;
@@ -55,6 +59,7 @@ for (const [name, text] of Object.entries(PROJECT)) writeFileSync(join(project, 
 let title: Line = { text: 'Deploy a Compose file to three servers', color: 'plain' };
 let body: Line[] = [];
 const requests = { succeeded: 0, failed: 0, slowestMs: 0 };
+const answeringReplicas = new Set<string>();
 
 /** Runs a command in the project, and adds it and its output to `lines` as they come. */
 async function type(command: string, lines: Line[]): Promise<void> {
@@ -77,10 +82,19 @@ async function showTables(): Promise<void> {
   body = [...nodes, { text: '', color: 'plain' }, ...tasks];
 }
 
+async function watchTables(ms: number): Promise<void> {
+  for (const endMs = performance.now() + ms; performance.now() < endMs; await sleep(FRAME_MS)) {
+    await showTables();
+  }
+}
+
 async function request(client: HttpsClient): Promise<void> {
   const sentMs = performance.now();
   const succeeds = client.fetch('/').then(
-    ({ status, text }) => status === 200 && text === 'ok',
+    (response) => {
+      if (response.status === 200) answeringReplicas.add(response.text);
+      return response.status === 200;
+    },
     () => false,
   );
   const hasSucceeded = await Promise.race([succeeds, sleep(TIMEOUT_MS, false)]);
@@ -132,19 +146,20 @@ const { address } = hosts.manager.namespace;
 using client = new HttpsClient({ host: SITE, address, port: 443, ca }, 'HTTP/1.1');
 const sent: Promise<void>[] = [];
 using sender = setInterval(() => sent.push(request(client)), REQUEST_MS);
-await sleep(READ_MS / 2);
-await showTables();
-title = { text: 'Each server runs one replica', color: 'plain' };
 await sleep(READ_MS);
+await showTables();
+title = { text: 'The two worker nodes share the requests', color: 'plain' };
+await watchTables(READ_MS);
 
+assert.equal(answeringReplicas.size, REPLICAS, 'every replica gets requests');
 await kill(victim);
-await until('the other servers run every replica', WAIT_MS, async () => {
+await until('the other worker node runs every replica', WAIT_MS, async () => {
   const serving = (await hosts.list<TaskRow>('ps')).filter(isServing);
   await showTables();
   return serving.filter(({ node }) => node !== victim.name).length === REPLICAS;
 });
-title = { text: `${victim.name} is down, and its replica has moved`, color: 'good' };
-await sleep(READ_MS);
+title = { text: `${victim.name} is down, and its tasks have moved`, color: 'good' };
+await watchTables(READ_MS);
 clearInterval(sender);
 await Promise.all(sent);
 capture();

@@ -23,7 +23,7 @@ export type Screen = {
 
 export type Frame = { readonly atMs: number; readonly screen: Screen };
 
-const COLUMNS = 104;
+const COLUMNS = 116;
 const ROWS = 12;
 const FONT_SIZE = 13;
 const ROW_HEIGHT = 18;
