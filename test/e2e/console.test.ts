@@ -1,12 +1,17 @@
 /** The web console in Chromium, on one node with process tasks. console-scenario.ts has the part with Docker. */
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { mkdtempDisposable } from 'node:fs/promises';
+import { connect as dial, createServer, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import type { Locator } from 'playwright-core';
-import { connect, createToken, type TokenOptions } from '../../src/main/api.ts';
+import { type Cluster, connect, createToken, type TokenOptions } from '../../src/main/api.ts';
+import { findNode } from '../../src/shared/client/lookup.ts';
+import { inPreview } from '../../src/shared/client/previews.ts';
+import { listReleases } from '../../src/shared/client/releases.ts';
 import { launchBrowser } from '../support/browser.ts';
 import { ConsolePage } from '../support/console-page.ts';
 import { startWithConsole } from '../support/http-api.ts';
@@ -37,8 +42,10 @@ const statusOf = (region: Locator, name: string): Promise<string> =>
 
 type Scene = {
   readonly origin: string;
+  readonly cluster: Cluster;
   readonly admin: ConsolePage;
-  readonly logIn: (options: TokenOptions) => Promise<ConsolePage>;
+  readonly newPage: () => Promise<ConsolePage>;
+  readonly logIn: (options: TokenOptions, address?: string) => Promise<ConsolePage>;
 };
 
 const API = service('api', SLEEP, 'environment: { KEY: hunter1, OLD: hunter1 }');
@@ -89,7 +96,7 @@ async function hidesRefusedControls({ origin, logIn }: Scene): Promise<void> {
     ['viewer', 'shop', []],
     ['viewer', '', ['Nodes', 'Volumes']],
     ['operator', '', [...logs, 'Nodes', 'Volumes', ...operate, 'Drain']],
-    ['admin', 'shop', [...logs, ...operate, 'Terminal']],
+    ['admin', 'shop', [...logs, ...operate]],
     ['deployer', 'shop', [...logs, ...operate, 'Roll back the stack']],
   ] as const) {
     const user = await logIn({ name: `${role}-of-${stack || 'all'}`, role, stack });
@@ -139,6 +146,8 @@ async function cancelsAndRollsBack({ origin, admin, logIn }: Scene): Promise<voi
   await admin.page.getByRole('dialog').getByRole('button', { name: 'Roll back' }).click();
   assert.equal(await admin.page.locator('.outcome').innerText(), 'Rolled back to release 3');
   assert.equal(await statusOf(admin.page.locator('main'), 'shop_web'), 'Restored');
+  await admin.page.getByText('Rollback to release 3').waitFor();
+  await admin.page.getByText('Deploying', { exact: true }).waitFor({ state: 'detached' });
 }
 
 async function warnsOfNetworks({ admin }: Scene): Promise<void> {
@@ -188,6 +197,104 @@ async function pagesThroughBurst({ origin, admin }: Scene): Promise<void> {
   }
 }
 
+/** Forwards to the console, as an SSH tunnel does. While it is cut, it closes every connection. */
+async function openTunnel(origin: string) {
+  const sockets = new Set<Socket>();
+  let isCut = false;
+  const server = createServer((near) => {
+    if (isCut) return void near.destroy();
+    const far = dial(Number(new URL(origin).port), '127.0.0.1');
+    sockets.add(near);
+    for (const socket of [near, far]) socket.on('error', () => near.destroy());
+    near.on('close', () => far.destroy());
+    near.pipe(far).pipe(near);
+  }).listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  const address = server.address();
+  assert.ok(address !== null && typeof address === 'object');
+  const cut = (): void => {
+    isCut = true;
+    for (const socket of sockets) socket.destroy();
+  };
+  return {
+    origin: `http://127.0.0.1:${address.port}`,
+    cut,
+    restore: () => void (isCut = false),
+    [Symbol.dispose]: (): void => {
+      cut();
+      server.close();
+    },
+  };
+}
+
+async function survivesCut({ origin, cluster, logIn }: Scene): Promise<void> {
+  using tunnel = await openTunnel(origin);
+  const user = await logIn({ name: 'remote', role: 'admin' }, tunnel.origin);
+  // The deploy waits for this lock, so it ends while the connection is cut.
+  const lock = { stack: 'far', lockId: 'other', action: 'deploy' };
+  const region = await user.plan('far', file(WEB));
+  await cluster.releases.LockStack(lock);
+  await region.getByRole('button', { name: 'Deploy', exact: true }).click();
+  await region.getByText('Stack far is locked').waitFor();
+  tunnel.cut();
+  await user.clusterStatus.getByText('Disconnected').waitFor();
+  await cluster.releases.UnlockStack(lock);
+  await until('the release has succeeded', WAIT_MS, async () => {
+    const [release] = await listReleases(cluster, 'far');
+    return release?.outcome === 'succeeded';
+  });
+  tunnel.restore();
+  assert.equal(await region.locator('.outcome').innerText(), 'Deployed');
+  assert.equal(await region.getByText('Stack far is locked').count(), 1);
+  await user.page.reload();
+  await region.getByText('1 service is up to date in far').waitFor();
+  await user.page.getByLabel('Stack name').fill('near');
+  await region.getByText('The plan appears here').waitFor();
+  await user.page.context().close();
+}
+
+async function refusesPreviews({ origin, cluster, admin, newPage }: Scene): Promise<void> {
+  const region = await admin.plan('shop-pr-1', file(WEB));
+  const button = region.getByRole('button', { name: 'Deploy', exact: true });
+  await button.waitFor();
+  await cluster.previews.ClaimPreview({ stack: 'shop-pr-1' });
+  await button.click();
+  assert.equal(await region.locator('.outcome').innerText(), 'Failed');
+  assert.match(await region.innerText(), /it is a preview/);
+  await admin.plan('shop-pr-1', file(WEB));
+  await region.getByText('Cannot deploy these files').waitFor();
+  assert.match(await region.innerText(), /it is a preview/);
+
+  const { page } = await newPage();
+  const options = { name: 'previews', role: 'deployer', stack: 'shop-pr-*' } as const;
+  await page.goto(origin);
+  await page.getByLabel('API token').fill((await createToken(cluster, options)).bearer);
+  await page.keyboard.press('Enter');
+  await page.getByText('Cannot log in: token previews is limited to the previews').waitFor();
+  await page.context().close();
+}
+
+async function explainsRollback({ admin }: Scene): Promise<void> {
+  const { outcome, report } = await admin.deploy('far', file(service('web', `date; ${SLEEP}`)));
+  assert.equal(outcome, 'Deployed', report);
+  await admin.openService('far_web');
+  await admin.act('Restart');
+  const dialog = await admin.ask('Roll back');
+  await dialog.getByText('The last change was a restart').waitFor();
+  await dialog.getByRole('link', { name: 'Roll back the stack' }).click();
+  await dialog.getByRole('heading', { name: 'Roll back far to release 1' }).waitFor();
+  await dialog.getByRole('button', { name: 'Cancel' }).click();
+}
+
+async function offersDrainWhenPaused({ cluster, admin }: Scene): Promise<void> {
+  const { id } = await findNode(cluster.control, 'a');
+  await cluster.operator.PauseNode({ nodeId: id });
+  await admin.open('Nodes');
+  await admin.page.getByRole('button', { name: 'Activate a' }).waitFor();
+  assert.ok(await admin.page.getByRole('button', { name: 'Drain a' }).isVisible());
+  await cluster.operator.ActivateNode({ nodeId: id });
+}
+
 async function saysNotFound({ origin, logIn }: Scene): Promise<void> {
   const { page } = await logIn({ name: 'lost', role: 'admin' });
   await page.goto(`${origin}/stacks/nope`);
@@ -196,7 +303,7 @@ async function saysNotFound({ origin, logIn }: Scene): Promise<void> {
   await page.getByRole('heading', { name: 'Page not found' }).waitFor();
 }
 
-async function fitsPhone({ admin }: Scene): Promise<void> {
+async function fitsPhone({ cluster, admin }: Scene): Promise<void> {
   const job = `
   backup:
     image: none
@@ -212,6 +319,18 @@ async function fitsPhone({ admin }: Scene): Promise<void> {
     all.map(({ scrollWidth, clientWidth }) => scrollWidth - clientWidth),
   );
   assert.deepEqual(overflows, [0, 0, 0, 0, 0]);
+
+  const stack = 'shop-pr-1';
+  const annotations = {
+    name: `${stack}_web`,
+    labels: { 'com.docker.stack.namespace': stack, 'com.skein.runtime': 'docker' },
+  };
+  const task = { runtime: { case: 'container', value: { image: 'none' } } } as const;
+  const mode = { case: 'replicated', value: { replicas: 0n } } as const;
+  await cluster.control.CreateService({ spec: { annotations, task, mode } }, inPreview(stack));
+  await admin.open('Services');
+  const name = admin.page.getByRole('link', { name: stack, exact: true });
+  assert.equal(await name.evaluate(({ scrollWidth, clientWidth }) => scrollWidth - clientWidth), 0);
 }
 
 const skip = existsSync('/usr/bin/chromium') ? false : 'this machine lacks chromium';
@@ -227,11 +346,14 @@ test('the web console', { skip }, async (t) => {
   using cluster = connect(nodes.socket('a'));
   using undo = new Undo();
   await using browser = await launchBrowser(undo);
-  const logIn = async (options: TokenOptions): Promise<ConsolePage> => {
+  const newPage = async (): Promise<ConsolePage> => {
     const context = await browser.newContext();
     context.setDefaultTimeout(WAIT_MS);
-    const user = new ConsolePage(await context.newPage());
-    await user.logIn(origin, (await createToken(cluster, options)).bearer);
+    return new ConsolePage(await context.newPage());
+  };
+  const logIn = async (options: TokenOptions, address = origin): Promise<ConsolePage> => {
+    const user = await newPage();
+    await user.logIn(address, (await createToken(cluster, options)).bearer);
     return user;
   };
   const admin = await logIn({ name: 'admin', role: 'admin' });
@@ -242,11 +364,15 @@ test('the web console', { skip }, async (t) => {
     ['[CNS52] a stuck deploy is found again, cancelled and rolled back', cancelsAndRollsBack],
     ['[CNS53] a plan says that no node can run its network', warnsOfNetworks],
     ['[CNS54] log pages pass a burst, and a search shows its match', pagesThroughBurst],
+    ["[CNS55] a deploy's result survives a cut connection and a reload", survivesCut],
+    ["[CNS56] [CNS57] a preview's name and a pattern's token are refused", refusesPreviews],
+    ["a service's rollback says that it undoes only a restart", explainsRollback],
+    ['a paused node can be drained or activated', offersDrainWhenPaused],
     ['an unknown page or stack is not found', saysNotFound],
-    ["a job's buttons fit a phone", fitsPhone],
+    ["a job's buttons and a preview's name fit a phone", fitsPhone],
   ] as const) {
     await t.test(title, () =>
-      step({ origin, admin, logIn }).catch(async (error: unknown) => {
+      step({ origin, cluster, admin, newPage, logIn }).catch(async (error: unknown) => {
         const shown = await admin.page.locator('body').innerText();
         throw new Error(`the admin's page shows:\n${shown.slice(0, 4000)}`, { cause: error });
       }),

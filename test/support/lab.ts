@@ -40,7 +40,7 @@ export class Lab implements Disposable {
   readonly #manager: Daemon;
   readonly #binaries: Binaries;
 
-  constructor(binaries: Binaries = {}) {
+  constructor(binaries: Binaries = {}, managerFlags: readonly string[] = []) {
     this.#binaries = binaries;
     this.#directory = mkdtempSync(join(tmpdir(), 'skein-e2e-'));
     this.#undo.add('remove the files', () => rmSync(this.#directory, { recursive: true }));
@@ -51,7 +51,7 @@ export class Lab implements Disposable {
       throw error;
     }
     this.swarm = new Swarm(this.controlSocket);
-    this.#manager = this.#daemon('manager', this.#managerFlags);
+    this.#manager = this.#daemon('manager', [...this.#managerFlags, ...managerFlags]);
   }
 
   get #managerFlags(): readonly string[] {

@@ -50,10 +50,11 @@ login.subscribe(() => {
 export const isRunning = (step: Step): boolean =>
   step.name === 'run' && step.run.result === undefined;
 
-/** A change discards the plan, so that only what was reviewed can be deployed. A result stays. */
+/** A change discards the plan, so that only what was reviewed can be deployed. A result stays with its stack. */
 export function edit(changes: Partial<Draft>): void {
   const { draft, step } = deploy.state;
-  const keeps = step.name === 'run' || (step.name === 'plan' && step.plan.id === null);
+  const isShown = step.name === 'run' || (step.name === 'plan' && step.plan.id === null);
+  const keeps = isShown && changes.stack === undefined;
   deploy.update({ draft: { ...draft, ...changes }, step: keeps ? step : { name: 'edit' } });
 }
 
@@ -85,31 +86,40 @@ const NEW_RUN: Run = { isStored: false, services: [], warnings: [] };
 
 type Show = (run: Run) => void;
 
-/** Shows a run after each frame. A failure becomes its result. */
+const RECONNECT_MS = 1000;
+
+type Watched = { readonly id?: string; readonly signal?: AbortSignal | undefined };
+
+/** Shows a run after each frame, and follows it again if the connection is cut. Any other failure becomes its result. */
 async function watch(
-  frames: AsyncIterable<DeployFrame>,
+  opened: AsyncIterable<DeployFrame>,
   first: Run,
   show: Show,
-  signal?: AbortSignal,
+  { id: planId, signal }: Watched,
 ): Promise<void> {
-  let run = first;
-  try {
-    for await (const frame of frames) {
-      run = after(run, frame);
-      show(run);
-      if (run.result !== undefined) return;
+  let [frames, run] = [opened, first];
+  for (;;) {
+    try {
+      for await (const frame of frames) {
+        // Each stream repeats the run from its start.
+        run = after(frame.type === 'started' ? first : run, frame);
+        show(run);
+        if (run.result !== undefined) return;
+      }
+      throw new Error('The manager has no result. It may have been restarted.');
+    } catch (error) {
+      if (signal?.aborted === true) return;
+      const id = run.started?.id ?? planId;
+      if (id === undefined || !hasCode(error, 'DISCONNECTED')) {
+        const isFirstAnswer = frames === opened && run.started === undefined;
+        const isRefused =
+          isFirstAnswer && error instanceof ApiError && error.code !== 'UNAVAILABLE';
+        const outcome = isRefused ? 'failed' : 'unknown';
+        return show({ ...run, result: { outcome, message: messageOf(error) } });
+      }
+      await new Promise((resolve) => setTimeout(resolve, RECONNECT_MS));
+      frames = stream('follow', { id }, signal);
     }
-    throw new Error('The manager closed the connection.');
-  } catch (error) {
-    if (signal?.aborted === true) return;
-    const isRefused =
-      run.started === undefined &&
-      error instanceof ApiError &&
-      !hasCode(error, 'DISCONNECTED', 'UNAVAILABLE');
-    show({
-      ...run,
-      result: { outcome: isRefused ? 'failed' : 'unknown', message: messageOf(error) },
-    });
   }
 }
 
@@ -117,10 +127,10 @@ async function watch(
 export function runPlan(id: string, command: string, show: Show): Promise<void> {
   const run = { ...NEW_RUN, command };
   show(run);
-  return watch(stream('apply', { plan: id }), run, show);
+  return watch(stream('apply', { plan: id }), run, show, { id });
 }
 
-/** Shows the deploy or rollback that the manager is running, if any: of a stack, or else of this token. */
+/** Shows the deploy or rollback that the manager is running for a stack, or else this token's last deploy. */
 export const findRun = (
   stack: string | undefined,
   show: Show,
@@ -130,7 +140,7 @@ export const findRun = (
     stream('follow', stack === undefined ? {} : { stack }, signal),
     NEW_RUN,
     (run) => run.started !== undefined && show(run),
-    signal,
+    { signal },
   );
 
 const showOnForm: Show = (run) => {
@@ -140,9 +150,12 @@ const showOnForm: Show = (run) => {
 export const applyPlan = (id: string, command: string): Promise<void> =>
   runPlan(id, command, showOnForm);
 
-/** After a reload or a lost connection. */
+/** After a reload. It never replaces a plan that the user has asked for meanwhile. */
 export function findOwnDeploy(): void {
-  const { step } = deploy.state;
-  if (step.name === 'edit' || (step.name === 'run' && step.run.result?.outcome === 'unknown'))
-    void findRun(undefined, showOnForm);
+  if (deploy.state.step !== BLANK.step) return;
+  void findRun(undefined, (run) => {
+    const { step } = deploy.state;
+    const isSame = step.name === 'run' && step.run.started?.id === run.started?.id;
+    if (step.name === 'edit' || isSame) showOnForm(run);
+  });
 }

@@ -151,7 +151,7 @@ function Result({ run, result }: { run: Run; result: NonNullable<Run['result']> 
         </p>
       )}
       <p class="reason">{capitalize(visible(result.message))}</p>
-      {result.outcome === 'unknown' && <p>It may still be running. Reload the page to find it.</p>}
+      {result.outcome === 'unknown' && <p>The stack's releases show how it ends.</p>}
       {stack !== '' && (left !== undefined || result.outcome === 'unknown') && (
         <div class="line next">
           {left?.rollback ? (

@@ -5,7 +5,7 @@ import { LOG_TAIL_MAX, type LogsQuery } from '../../shared/console/protocol.ts';
 import { call } from '../api/client.ts';
 import { connection } from '../api/live.ts';
 import { LogFeed, PAGE_LINES } from '../api/log-feed.ts';
-import { may } from '../api/session.ts';
+import { limitText, may } from '../api/session.ts';
 import { useStore } from '../api/store.ts';
 import { serviceAddress } from '../lib/address.ts';
 import { logsCommand } from '../lib/commands.ts';
@@ -118,6 +118,7 @@ function Content({ feed, choice: { query, at, wraps, previous } }: Props): VNode
     <Empty icon="logs" title={query.text === undefined ? 'No log lines' : 'No line matches'}>
       {query.text !== undefined && <p>The search is for plain text and is case-sensitive.</p>}
       {previous && <p>No task has ended, or the ended tasks have no such lines.</p>}
+      {limitText() !== '' && <p>{limitText()}</p>}
       {feed.isLive && <p>New lines appear here as they are written.</p>}
     </Empty>
   );

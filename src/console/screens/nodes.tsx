@@ -97,13 +97,16 @@ function Availability({ node }: { readonly node: NodeRow }): VNode {
 
 function NodeAction({ node }: { readonly node: NodeRow }): VNode {
   const [open, setOpen] = useState<'drain' | 'activate'>();
-  const verb = node.availability.toLowerCase() === 'active' ? 'drain' : 'activate';
-  const label = `${capitalize(verb)} ${node.name}`;
+  const availability = node.availability.toLowerCase();
+  const button = (verb: 'drain' | 'activate'): VNode => (
+    <ActionButton label={`${capitalize(verb)} ${node.name}`} onClick={() => setOpen(verb)}>
+      {capitalize(verb)}
+    </ActionButton>
+  );
   return (
     <>
-      <ActionButton label={label} onClick={() => setOpen(verb)}>
-        {capitalize(verb)}
-      </ActionButton>
+      {availability !== 'active' && button('activate')}
+      {availability !== 'drain' && button('drain')}
       {open !== undefined && (
         <ActionDialog
           action={{ verb: open, node: node.name }}
@@ -114,9 +117,8 @@ function NodeAction({ node }: { readonly node: NodeRow }): VNode {
         >
           {open === 'drain' ? (
             <p>
-              This moves the node's {node.tasks === null ? 'tasks' : plural(node.tasks, 'task')} to
-              other nodes. A task that no other node can run may stay down until you activate the
-              node again.
+              This moves the node's tasks to other nodes, and stops those of global services. A task
+              that no other node can run may stay down until you activate the node again.
             </p>
           ) : (
             <p>The node accepts new tasks again. Tasks that run elsewhere do not move back.</p>

@@ -3,10 +3,11 @@ import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import type { ServiceDetail } from '../../shared/console/views.ts';
 import { may } from '../api/session.ts';
+import { stackAddress } from '../lib/address.ts';
 import { plural } from '../lib/format.ts';
 import { ActionButton, ActionDialog } from '../ui/action.tsx';
 import { Differences } from '../ui/parts.tsx';
-import { setParameters, useAddress } from '../ui/router.tsx';
+import { Link, setParameters, useAddress } from '../ui/router.tsx';
 import { Notice } from '../ui/states.tsx';
 
 type Props = {
@@ -96,6 +97,9 @@ const Start = ({ service, ...props }: Props): VNode => (
   </ActionDialog>
 );
 
+const wasRestarted = ({ differences }: ServiceDetail): boolean =>
+  differences?.length === 1 && differences.every((line) => line.startsWith('forceUpdate: '));
+
 const RollBack = ({ service, ...props }: Props): VNode => (
   <ActionDialog
     {...props}
@@ -104,8 +108,19 @@ const RollBack = ({ service, ...props }: Props): VNode => (
     verb="Roll back"
     destructive
   >
-    {service.canRollBack && <p>This returns the service to its previous version.</p>}
-    {service.canRollBack && service.differences !== null && service.differences.length > 0 && (
+    {service.canRollBack && (
+      <p>
+        {wasRestarted(service)
+          ? 'The last change was a restart. This undoes only that, so the same version runs again.'
+          : "This undoes only the service's last change."}
+      </p>
+    )}
+    {service.stack !== '' && may('restore') && (
+      <Link to={stackAddress(service.stack, { rollback: 'previous' })}>
+        Roll back the stack to its previous successful release
+      </Link>
+    )}
+    {!wasRestarted(service) && service.differences !== null && service.differences.length > 0 && (
       <div class="field">
         <span class="label">It undoes these changes</span>
         <Differences lines={service.differences} />

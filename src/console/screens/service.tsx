@@ -201,7 +201,8 @@ export function ServiceScreen({ name, parameters }: ScreenProps): VNode {
         view.service === null ? (
           <Empty icon="unknown" title={`Service ${visible(name)} not found`}>
             <p>
-              It may have been removed. {limitText() || 'The logs of a removed service are kept.'}
+              It was removed, or never created.{' '}
+              {limitText() || 'The logs of a removed service are kept.'}
             </p>
             <div class="line">
               <Link class="button" to="/">

@@ -57,6 +57,7 @@ type Props = { readonly service: string; readonly isHistory: boolean };
 function Task({ task, service, isHistory }: Props & { readonly task: TaskRow }): VNode {
   const reason = reasonOf(task);
   const hasEnded = task.state !== 'running' && task.state in TONES;
+  const hasTerminal = task.state === 'running' && task.doubt === null && !task.isProcess;
   return (
     <tr>
       <th scope="row" class="c-name">
@@ -97,7 +98,7 @@ function Task({ task, service, isHistory }: Props & { readonly task: TaskRow }):
             Logs
           </Link>
         )}
-        {task.state === 'running' && !isHistory && may('exec') && <TerminalLink task={task} />}
+        {hasTerminal && !isHistory && may('exec') && <TerminalLink task={task} />}
       </td>
     </tr>
   );

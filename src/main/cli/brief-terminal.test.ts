@@ -67,6 +67,7 @@ test('a brief plan has no full digests or internal labels, and one entry for equ
         'db',
         `image: db:15 -> db:16@sha256:${'3'.repeat(64)}`,
         'labels.com.skein.update-defaults: nothing -> routed',
+        'healthcheck.timeout: nothing -> 0s',
         'labels.com.skein.drain: 1s -> 2s',
       ),
     ]).split('\n'),

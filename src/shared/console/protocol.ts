@@ -249,7 +249,7 @@ export type DeployedService = {
 /** Closing the stream does not stop the deploy. A stream that ends without `result` has an unknown result. */
 export type DeployFrame =
   | CommonFrame
-  /** The first frame of a deploy. `restores` is the release of a rollback, or 0. */
+  /** The first frame of a deploy. `id` is its plan's. `restores` is the release of a rollback, or 0. */
   | {
       readonly type: 'started';
       readonly id: string;
@@ -308,10 +308,10 @@ export type Streams = {
   live: { request: ViewQuery; frame: LiveFrame };
   apply: { request: { readonly plan: string }; frame: DeployFrame };
   /**
-   * A running deploy or rollback of the stack, from its start. Without a stack, a deploy of the caller's token.
-   * If this manager runs none, the stream ends without `started`.
+   * A run from its start: the running one of `stack`, that of the plan `id`, or else the last deploy of the caller's
+   * token. The last two may have ended. If this manager knows none, the stream ends without `started`.
    */
-  follow: { request: { readonly stack?: string }; frame: DeployFrame };
+  follow: { request: { readonly id?: string; readonly stack?: string }; frame: DeployFrame };
 };
 
 export const callPath = (name: keyof Calls | keyof Streams): string => `/console/${name}`;

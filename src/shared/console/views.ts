@@ -231,6 +231,8 @@ export type TaskRow = {
   /** Why it does not run. Empty if nothing is wrong. */
   readonly reason: string;
   readonly exitCode: number | null;
+  /** It runs without a container. */
+  readonly isProcess: boolean;
   readonly used: Amounts;
 };
 

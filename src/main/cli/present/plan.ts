@@ -1,11 +1,12 @@
 /** Formats the changes of a deploy. */
 import { printedLines } from '../../../shared/kit/message-lines.ts';
 import { type Change, type Plan, UPGRADE_LEAD } from '../../../shared/client/deploy/steps.ts';
+import { isInternalDifference } from '../../../shared/client/deploy/plan/differences.ts';
 import { isOrderLine } from '../../../shared/client/deploy/plan/order-line.ts';
 import type { Warning } from '../../../shared/client/consequences/check.ts';
 import { parseStoredImage } from '../../../shared/model/images/stored-images.ts';
 import type { Terminal } from '../terminal/terminal.ts';
-import { LABELS, OWN_PREFIX } from '../../../shared/model/labels/table.ts';
+import { OWN_PREFIX } from '../../../shared/model/labels/table.ts';
 
 const TO_DO = { created: 'create', updated: 'update', removed: 'remove', kept: 'keep' };
 
@@ -134,18 +135,6 @@ const grouped = (changes: readonly Detailed[]): readonly Detailed[] =>
   );
 
 const BUILDS = /^image: build \w+ -> build \w+$/;
-/** Labels that follow from other settings, or in which Skein keeps its own records. */
-const INTERNAL_LABELS = [
-  LABELS.abandonedRun,
-  LABELS.cluster,
-  LABELS.completedFor,
-  LABELS.stoppedJob,
-  LABELS.stoppedReplicas,
-  LABELS.updateDefaults,
-].map(({ key }) => RegExp.escape(key));
-const INTERNAL_LABEL = new RegExp(
-  `^labels\\.(?:com\\.docker\\.|(?:${INTERNAL_LABELS.join('|')})\\b)`,
-);
 
 const shorten = (image: string): string => {
   const [, name, digest] = /^(.*)@sha256:(\w{12})/.exec(image) ?? [];
@@ -156,7 +145,7 @@ const shorten = (image: string): string => {
 const OWN_LABEL = new RegExp(`^${RegExp.escape(`labels.${OWN_PREFIX}`)}`);
 
 function briefDetail(detail: string): readonly string[] {
-  if (INTERNAL_LABEL.test(detail)) return [];
+  if (isInternalDifference(detail)) return [];
   if (!detail.startsWith('image: ')) return [detail.replace(OWN_LABEL, '')];
   return [detail.split(' ').map(shorten).join(' ')];
 }

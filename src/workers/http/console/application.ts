@@ -91,13 +91,13 @@ export class Application {
     return [...this.#sites.notes, ...this.#releases.notes];
   }
 
-  /** @param stack one whose releases are read even if it has no services */
-  refresh(cluster: Cluster, services: readonly Service[], stack?: string): void {
+  /** Resolves when the releases are read. @param stack one whose releases are read even if it has no services */
+  refresh(cluster: Cluster, services: readonly Service[], stack?: string): Promise<void> {
     const stacks = stack === undefined ? services.flatMap((each) => stackOf(each) || []) : [stack];
-    void this.#releases.refresh(() => releasesOf(cluster, new Set(stacks)));
     if (services.some(({ spec }) => routesOf(spec.annotations.labels).length > 0)) {
       void this.#sites.refresh((signal) => sitesOf(cluster, signal));
     }
+    return this.#releases.refresh(() => releasesOf(cluster, new Set(stacks)));
   }
 
   /** For `serviceRow`. */

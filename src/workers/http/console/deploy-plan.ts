@@ -1,6 +1,7 @@
 /** Plans the deploy of an upload or a rollback, and starts a plan. Plans stay on the manager, because their steps contain secrets. */
 import { requireApproved } from '../../../shared/client/deploy/apply/approval.ts';
 import { planDeploy } from '../../../shared/client/deploy/plan/plan.ts';
+import { hasPreview } from '../../../shared/client/previews.ts';
 import { listReleases } from '../../../shared/client/releases.ts';
 import { planRollback } from '../../../shared/client/deploy/rollback/rollback.ts';
 import { type PlannedStack, withKeptImages } from '../../../shared/client/deploy/kept-images.ts';
@@ -66,6 +67,11 @@ export async function planUpload(request: ConsoleRequest, input: DeployInput): P
     changes: [],
   });
   if (uploaded === undefined) return refusal(errors);
+  if (await hasPreview(cluster, input.stack)) {
+    return refusal([
+      `cannot deploy stack ${input.stack}: it is a preview. Deploy it with "skein deploy", or choose another name`,
+    ]);
+  }
   try {
     const { desired, plan, imageWarnings } = await planPinned(cluster, uploaded, input.prune);
     if (plan.refusals.length > 0) return refusal(plan.refusals.map(({ text }) => text));
@@ -128,5 +134,5 @@ export function applyPlan(request: ConsoleRequest, id: string): Response {
   if (planned === undefined) {
     throw new ApiError(404, 'the plan has expired or was already applied; make a new one');
   }
-  return startRun(request, planned);
+  return startRun(request, id, planned);
 }

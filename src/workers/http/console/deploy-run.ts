@@ -1,5 +1,4 @@
 /** Applies a plan and follows its rollout. It runs to its end unless it is cancelled, and any number of pages can watch it. */
-import { randomUUID } from 'node:crypto';
 import { requireCurrent } from '../../../shared/client/deploy/apply/apply.ts';
 import type { Change, DesiredStack, Plan } from '../../../shared/client/deploy/steps.ts';
 import { ClientError } from '../../../shared/client/errors.ts';
@@ -23,6 +22,7 @@ import { deepEqual } from '../../../shared/kit/deep-equal.ts';
 import { type Warning, warningText } from '../../../shared/client/consequences/check.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import { type StackLock, withStackLock } from '../../../shared/client/deploy/apply/lock.ts';
+import { isInternalDifference } from '../../../shared/client/deploy/plan/differences.ts';
 import { planDeploy } from '../../../shared/client/deploy/plan/plan.ts';
 import { ReleaseDriver, type ReleaseView } from '../../../shared/client/deploy/driver.ts';
 import { type Failure, failuresIn, RolloutError } from '../../../shared/client/rollout/failures.ts';
@@ -31,12 +31,21 @@ import { resuming } from '../../../shared/client/deploy/apply/resume.ts';
 import { requireFilesBack } from '../../../shared/client/deploy/rollback/kept-files.ts';
 import { planRollback } from '../../../shared/client/deploy/rollback/rollback.ts';
 import { listReleases, previousRelease } from '../../../shared/client/releases.ts';
+import { Code, hasCode } from '../../../shared/rpc/errors.ts';
 import { ofStack } from '../../../shared/stack/labels.ts';
 import type { Release } from '../../../shared/wire/gen/releases.ts';
 import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 
 /** As `skein stack deploy` waits by default. */
 const TIMEOUT_MS = 600_000;
+
+/** With these, a manager has refused a call. After any other code, the call may have taken effect. */
+const REFUSALS = [
+  Code.INVALID_ARGUMENT,
+  Code.FAILED_PRECONDITION,
+  Code.PERMISSION_DENIED,
+  Code.ALREADY_EXISTS,
+];
 
 export type Planned = {
   readonly desired: DesiredStack;
@@ -50,7 +59,7 @@ export const changeRow = ({ action, kind, name, details = [] }: Change): Planned
   action,
   kind,
   name,
-  details,
+  details: details.filter((line) => !isInternalDifference(line)),
 });
 
 /** The rows of the services have the details. */
@@ -68,7 +77,8 @@ const leftText = ([newest]: readonly Release[]): string =>
     : 'the changes that were stored stay, and the rest was not applied. The stack is unlocked';
 
 export class DeployRun {
-  readonly id = randomUUID();
+  /** That of its plan, which the page knows before the first frame. */
+  readonly id: string;
   readonly stack: string;
   readonly tokenId: string;
   readonly isRollback: boolean;
@@ -89,8 +99,9 @@ export class DeployRun {
   /** The release to which the driver advises a rollback. */
   #good: Release | undefined;
 
-  constructor({ cluster, token, onError }: ConsoleRequest, planned: Planned) {
+  constructor({ cluster, token, onError }: ConsoleRequest, id: string, planned: Planned) {
     const { desired, restores = 0 } = planned;
+    this.id = id;
     this.stack = desired.owner.value;
     this.tokenId = token.id;
     this.isRollback = restores > 0;
@@ -184,17 +195,18 @@ export class DeployRun {
     }
     const { length } = applied.services;
     const count = length === 1 ? '1 service is' : `${length} services are`;
-    return { type: 'result', outcome: 'deployed', message: `${count} up to date` };
+    return { type: 'result', outcome: 'deployed', message: `${count} up to date in ${this.stack}` };
   }
 
   /**
    * Reads what the run has left, and corrects the rows by that. Returns the last frame.
    *
-   * @throws if the result is unknown: only the library's own refusals and failures are one
+   * @throws if the result is unknown: only a manager's refusals and the library's own failures are one
    */
   async #failure(error: unknown): Promise<DeployFrame> {
-    if (!(error instanceof ClientError) || error.code === 'unavailable') throw error;
-    const outcome = outcomeOf(error);
+    const isOwn = error instanceof ClientError && error.code !== 'unavailable';
+    if (!isOwn && !REFUSALS.some((code) => hasCode(error, code))) throw error;
+    const outcome = isOwn ? outcomeOf(error) : 'failed';
     if (!this.#hasChanged) return { type: 'result', outcome, message: summaryOf(error) };
     const specs = await this.#specs();
     const releases = await resuming(this.#cluster, () => listReleases(this.#cluster, this.stack));

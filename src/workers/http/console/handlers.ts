@@ -74,7 +74,7 @@ export const HANDLERS: Readonly<
   },
   follow: (request) => {
     requireAccess(request.token, 'deployer', 'follow a deploy');
-    return followRun(request, parse('follow', request.body).stack);
+    return followRun(request, parse('follow', request.body));
   },
   cancel: (request) => {
     requireAccess(request.token, 'deployer', 'cancel a deploy');

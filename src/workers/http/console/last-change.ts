@@ -1,6 +1,9 @@
 /** What a service's last update has changed, in the same words for every role. */
 import type { Control } from '../../../shared/client/cluster.ts';
-import { differencesOf } from '../../../shared/client/deploy/plan/differences.ts';
+import {
+  differencesOf,
+  isInternalDifference,
+} from '../../../shared/client/deploy/plan/differences.ts';
 import { PAGE_ROWS } from '../../../shared/console/views.ts';
 import { containerOf, withContainer, withTask } from '../../../shared/spec/edit.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
@@ -44,5 +47,7 @@ export async function lastChange(
         })),
       },
     );
-  return differencesOf(shown(previousSpec), shown(spec)).slice(0, PAGE_ROWS);
+  return differencesOf(shown(previousSpec), shown(spec))
+    .filter((line) => !isInternalDifference(line))
+    .slice(0, PAGE_ROWS);
 }

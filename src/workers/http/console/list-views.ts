@@ -30,6 +30,19 @@ export class Problems extends SideData<ProblemList> {
   }
 }
 
+/** Of the services that have a problem and are on other pages: those without a running task. */
+export async function downElsewhere(
+  { control }: Cluster,
+  { last }: Problems,
+  shown: readonly string[],
+) {
+  const ids = last?.problems.flatMap(({ kind, objectId }) => (kind === 'service' ? objectId : []));
+  const services = [...new Set(ids).difference(new Set(shown))];
+  if (services.length === 0) return [];
+  const { statuses } = await control.ListServiceStatuses({ services });
+  return statuses.flatMap(({ serviceId, runningTasks }) => (runningTasks === 0 ? serviceId : []));
+}
+
 /** A view keeps its rows while it cannot be read, as without a quorum. Their conditions then no longer count. */
 export const currentRow = ({ isStale }: ViewContext, row: ServiceRow): ServiceRow =>
   isStale() ? { ...row, condition: undefined } : row;
@@ -105,6 +118,7 @@ export function nodesView(
         cluster.control.ListNodes({}, { signal: context.signal }),
         problems.follow(cluster),
       ]);
+      const downIds = new Set(await downElsewhere(cluster, problems, []));
       const matching = nodes.filter((node) => {
         const { name, address, role, status, availability } = nodeRow(node, undefined);
         return matches([name, address, role, status, availability]);
@@ -115,11 +129,10 @@ export function nodesView(
         void usage.refresh((signal) => cluster.usage.GetUsage(request, { signal }));
       return () => {
         const hosts = new Map(usage.value?.nodes.map((each) => [each.nodeId, each]));
-        const own =
-          problems.last?.problems.filter(({ kind }) => kind !== 'service' && kind !== 'volume') ??
-          [];
+        // An entry is as severe as the problems of services that are under it.
+        const entries = problemRows(problems.last?.problems ?? [], downIds);
         return {
-          problems: problemRows(own),
+          problems: entries.filter(({ kind }) => kind !== 'service' && kind !== 'volume'),
           nodes: rows.map((node) => nodeRow(node, hosts.get(node.id))),
           paging,
           notes: notesOf(problems, usage),

@@ -84,7 +84,7 @@ const SCHEMAS = {
   plan,
   rollback: v.strictObject({ stack: id, release: v.optional(count(2 ** 31)) }),
   apply: v.strictObject({ plan: name }),
-  follow: v.strictObject({ stack: v.optional(id) }),
+  follow: v.strictObject({ id: v.optional(id), stack: v.optional(id) }),
   cancel: v.strictObject({ id }),
   ticket: v.strictObject({ task: id, command: v.optional(list(text(4096), 64)) }),
   live: v.variant('view', [

@@ -161,6 +161,8 @@ export function taskRow(
     since: timeOf(timestamp),
     reason: clipped(errorText(row)),
     exitCode: state < TaskState.COMPLETE ? null : (runtimeStatus?.value.exitCode ?? null),
+    // The process executor reports the task's ID as its container's.
+    isProcess: runtimeStatus?.value.containerId === task.id,
     used: usageOfRunning(used),
   };
 }

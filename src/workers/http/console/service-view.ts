@@ -140,7 +140,7 @@ export function serviceView(context: ViewContext, query: Query): ViewSource<Serv
       serviceId = service?.id;
       if (service === undefined) return () => MISSING;
       const { id } = service;
-      application.refresh(cluster, [service]);
+      void application.refresh(cluster, [service]);
       const [[row], page, differences] = await Promise.all([
         serviceRows(cluster, [service]),
         cluster.pages.ListTaskPage({ serviceId: id, offset: query.offset }),

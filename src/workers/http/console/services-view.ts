@@ -13,7 +13,14 @@ import { CLUSTER_LABEL, DOCKER_LABEL, ofStack, stackOf } from '../../../shared/s
 import type { Release } from '../../../shared/wire/gen/releases.ts';
 import type { GetUsageResponse } from '../../../shared/wire/gen/usage.ts';
 import { Application, releaseRow } from './application.ts';
-import { currentRow, type ListQuery, notesOf, Problems, USAGE_MS } from './list-views.ts';
+import {
+  currentRow,
+  downElsewhere,
+  type ListQuery,
+  notesOf,
+  Problems,
+  USAGE_MS,
+} from './list-views.ts';
 import { outageRows, problemRows } from './problem-rows.ts';
 import { isOut, serviceRow, timeOf } from './rows.ts';
 import type { ViewContext, ViewSource } from './shared-view.ts';
@@ -37,15 +44,6 @@ async function stackPage({ control }: Cluster, { name, offset }: StackQuery) {
   return { services: rows, ...paging, matching: paging.total };
 }
 
-/** Of the services that have a problem and are on other pages: those without a running task. */
-async function downElsewhere({ control }: Cluster, { last }: Problems, shown: readonly string[]) {
-  const ids = last?.problems.flatMap(({ kind, objectId }) => (kind === 'service' ? objectId : []));
-  const services = [...new Set(ids).difference(new Set(shown))];
-  if (services.length === 0) return [];
-  const { statuses } = await control.ListServiceStatuses({ services });
-  return statuses.flatMap(({ serviceId, runningTasks }) => (runningTasks === 0 ? serviceId : []));
-}
-
 const runningOf = (releases: readonly Release[]): Release[] =>
   [...Map.groupBy(releases, ({ stack }) => stack).values()].flatMap(
     (own) => own.find(({ current }) => current) ?? [],
@@ -61,6 +59,7 @@ export function servicesView(
   const application = new Application(context, stack === undefined ? USAGE_MS : 0);
   return {
     scope: () => ({ kinds: ['service', 'task', 'node'] }),
+    isPolled: () => stack !== undefined && application.releases?.[0]?.outcome === 'deploying',
     read: async (cluster) => {
       const [page, previews] = await Promise.all([
         'name' in query
@@ -69,7 +68,8 @@ export function servicesView(
         listPreviews(cluster),
         problems.follow(cluster),
       ]);
-      application.refresh(cluster, page.services, stack);
+      const releasesRead = application.refresh(cluster, page.services, stack);
+      if (stack !== undefined) await releasesRead;
       // The view is not read again when only a preview's record changes, so it has no preview without services.
       const stacks = new Set(page.services.map(stackOf));
       const serviceIds = page.services.map(({ id }) => id);

@@ -1,5 +1,6 @@
 /** Logging in and out, and what a token may do in the console. */
 import type { Session } from '../../../shared/console/protocol.ts';
+import { isPattern } from '../../../shared/model/previews.ts';
 import { millisOf } from '../../../shared/model/time.ts';
 import { type Access, grants, SESSION_NAME_PREFIX } from '../../../shared/model/tokens.ts';
 import type { ApiToken } from '../../../shared/wire/gen/tokens.ts';
@@ -31,6 +32,13 @@ export async function logOut({ token, trusted }: ConsoleRequest): Promise<void> 
 
 export function sessionOf(token: ApiToken): Session {
   const { name, role, stack, expiresAt } = token;
+  // Such a token must name one preview in each call, and the screens read across stacks.
+  if (isPattern(stack)) {
+    throw new ApiError(
+      403,
+      `token ${name} is limited to the previews ${stack}, and works only on the command line and in the HTTP API. Use a token without a pattern`,
+    );
+  }
   const isWhole = stack === '';
   const operate = grants(token, 'operator');
   const can = {

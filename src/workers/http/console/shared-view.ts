@@ -1,6 +1,6 @@
 /** Keeps one view up to date for all pages that show it with the same rights. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Changes, type Scope } from '../../../shared/client/changes.ts';
+import { Changes, POLL_MS, type Scope } from '../../../shared/client/changes.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import { isGone } from '../../../shared/client/outage.ts';
 import { patchBetween } from '../../../shared/console/patch.ts';
@@ -24,6 +24,8 @@ export type ViewContext = {
 export type ViewSource<View> = {
   /** The changes after which it is read again. Without it, it is read every second. */
   readonly scope?: () => Scope;
+  /** Whether it waits for a change that no watch reports. It is then also read every `POLL_MS`. */
+  readonly isPolled?: () => boolean;
   /** Reads with the token of one of the pages, and returns the function that renders what was read. */
   readonly read: (cluster: Cluster) => Promise<() => View>;
 };
@@ -186,7 +188,7 @@ export class SharedView<View extends object> {
     if (this.#watching === undefined) await sleep(1000, undefined, { signal: this.ended });
     // If the read has changed the scope, a change in the new one may already have been missed.
     else if (this.#watching.key === JSON.stringify(this.#source.scope?.())) {
-      await this.#watching.changes.next();
+      await this.#watching.changes.next(this.#source.isPolled?.() === true ? POLL_MS : undefined);
     }
   }
 }

@@ -111,7 +111,11 @@ test('the web console', async (t) => {
     assert.ok(plan.changes.some((each) => each.name === 'shop_web' && each.action === 'created'));
     assert.doesNotMatch(JSON.stringify(plan), /hunter2/);
     await assert.rejects((await logIn()).apply(plan.id), /404/);
-    const deployed = { type: 'result', outcome: 'deployed', message: '1 service is up to date' };
+    const deployed = {
+      type: 'result',
+      outcome: 'deployed',
+      message: '1 service is up to date in shop',
+    };
     assert.deepEqual((await admin.apply(plan.id)).at(-1), deployed);
     await assert.rejects(admin.apply(plan.id), /404/);
     assert.partialDeepStrictEqual((await admin.apply(outdated.id)).at(-1), { outcome: 'failed' });

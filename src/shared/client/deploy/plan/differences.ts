@@ -83,6 +83,25 @@ export function differencesOf(
   ];
 }
 
+/** Labels that follow from other settings, or in which Skein keeps its own records. */
+const INTERNAL_LABELS = [
+  LABELS.abandonedRun,
+  LABELS.cluster,
+  LABELS.completedFor,
+  LABELS.stoppedJob,
+  LABELS.stoppedReplicas,
+  LABELS.updateDefaults,
+].map(({ key }) => RegExp.escape(key));
+const INTERNAL_LABEL = new RegExp(
+  `^labels\\.(?:com\\.docker\\.|(?:${INTERNAL_LABELS.join('|')})\\b)`,
+);
+/** In a health check, zero means that the setting is not set. */
+const UNSET_DURATION = /^healthcheck\.\w+: (?:nothing -> 0s|0s -> nothing)$/;
+
+/** Whether a line of `differencesOf` shows nothing that a user has written. */
+export const isInternalDifference = (line: string): boolean =>
+  INTERNAL_LABEL.test(line) || UNSET_DURATION.test(line);
+
 /** Sent files are stored in secrets, whose names say nothing to a reader. */
 function splitSentFiles(spec: ServiceSpec) {
   const prefix = secretPrefixOf(stackOf({ spec }) ?? '');
