@@ -32,12 +32,12 @@ const SIZES = {
 /** As a warm-up, each manager first does the work with this fraction of the tasks. */
 const WARM_UP_SHARE = 0.2;
 /**
- * Rough times on two slow cores: for starting a cluster, for the pauses around one workload, and
+ * Rough times on two cores of a 2.6 GHz AMD EPYC: for starting a cluster, for the pauses around one workload, and
  * for 1,000 tasks of each workload, with their removal. That time grows with this power of the tasks.
  */
 const SECONDS = {
-  skein: { start: 6, pauses: 6, both: 4, slow: 1, stacks: 4, apps: 6, power: 1 },
-  docker: { start: 12, pauses: 6, both: 15, slow: 2, stacks: 6, apps: 0, power: 1.7 },
+  skein: { start: 4, pauses: 4, both: 2, slow: 1, stacks: 2, apps: 3, power: 1 },
+  docker: { start: 8, pauses: 4, both: 7, slow: 1, stacks: 4, apps: 0, power: 1.7 },
 };
 
 type Work = {
