@@ -75,7 +75,7 @@ async function openCluster(t: TestContext) {
   const socket = await openControlSocket({
     nodes: [Node.create({ id: 'n1', description: { hostname: 'n1', engine } })],
     inventory: {
-      holders: () => [{ nodeId: 'n1', isLocal: true }],
+      holders: (name) => (name.startsWith('shop_') ? [{ nodeId: 'n1', isLocal: true }] : []),
       async preview(_, { outline, ignoredPaths }) {
         if (state.isNodeDown) return 'the node is not connected';
         await using volume = await open();
