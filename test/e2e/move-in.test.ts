@@ -94,6 +94,8 @@ test('a site moves from Compose to Skein', { skip, timeout: 1_200_000 }, async (
   await t.test(
     '[MOVE11] the plan is whole while Compose serves, and a script needs --yes',
     async () => {
+      assert.match(await failure(...DEPLOY, '--yes'), /may be data of this machine.*local, video/);
+      await laptop.sh('cd blog; git init -q; echo uploads >.gitignore');
       const plan = await skein('stack', 'diff', '-c', 'blog/compose.yaml');
       assert.match(plan, /service blog_db\n +replaces Compose's blog-db-1, and keeps its image\n/);
       assert.match(
@@ -142,8 +144,10 @@ test('a site moves from Compose to Skein', { skip, timeout: 1_200_000 }, async (
       'cmp "$1/uploads/video" /var/lib/docker/volumes/blog_dir-uploads/_data/video',
       SERVER_DIRECTORY,
     );
-    // The laptop's file of that name replaces the server's only with consent.
-    assert.match(await failure(...DEPLOY), /nothing was changed[^]*video/);
+    const tasks = await names('name=blog_');
+    await skein(...DEPLOY);
+    assert.equal(await names('name=blog_'), tasks);
+    assert.equal(await server.sh(others), 'video\n');
   });
 
   await t.test('after a restart of Docker, only Skein serves', async () => {

@@ -6,15 +6,19 @@ import { tmpdir } from 'node:os';
 import { dirname, join, relative } from 'node:path';
 import type { TestContext } from 'node:test';
 import { withCluster } from '../../src/main/cli/connection.ts';
+import { hostAt } from '../../src/main/cli/move-in/host.ts';
+import type { Shell } from '../../src/main/cli/move-in/shell.ts';
 import { planOf } from '../../src/main/cli/present/plan.ts';
 import { desiredStack } from '../../src/main/cli/stack-files.ts';
-import { planStack } from '../../src/main/cli/deploy/stack-plan.ts';
+import { planStack, preparedStack } from '../../src/main/cli/deploy/stack-plan.ts';
 import { FakeTerminal, openControlSocket } from '../../src/main/cli/testing/control-socket.ts';
 import { apply } from '../../src/shared/client/deploy/apply/apply.ts';
+import type { OldContainer } from '../../src/shared/client/deploy/move-in/project.ts';
 import { planDeploy } from '../../src/shared/client/deploy/plan/plan.ts';
 import { requireFilesBack } from '../../src/shared/client/deploy/rollback/kept-files.ts';
 import type { Plan } from '../../src/shared/client/deploy/steps.ts';
 import { unpackArchive } from '../../src/shared/host/file-archive.ts';
+import { run } from '../../src/shared/host/run.ts';
 import { ARCHIVES_LABEL, archivesOf } from '../../src/shared/model/data/sent-archives.ts';
 import { FACTS } from '../../src/shared/model/nodes/facts.ts';
 import { Code, RpcError } from '../../src/shared/rpc/errors.ts';
@@ -140,10 +144,23 @@ const release = (
     };
   });
 
+/** The server's shell, with as much of `docker` as a copy needs. */
+const shellOf =
+  ({ data }: Lab): Shell =>
+  (_, script, input = '') => {
+    const docker = 'docker() { case "$*" in *Mountpoint*) echo "$0";; *inspect*) false;; esac; }';
+    return run('sh', ['-ec', `${docker}\n${script}`, data], { input, timeoutMs: 60_000 });
+  };
+
 function checkout(lab: Lab, directory: string) {
   const file = join(directory, 'compose.yaml');
   fs.mkdirSync(directory, { recursive: true });
   fs.writeFileSync(file, FILE);
+  const read = (terminal: FakeTerminal) =>
+    desiredStack('shop', { 'compose-file': [file], profile: [], strict: false }, terminal, {
+      cluster: () => assert.fail(),
+      fetch: 'always',
+    });
   return {
     ...directoryAt(join(directory, 'app')),
     git: (...args: string[]) => git(directory, ...args),
@@ -153,14 +170,32 @@ function checkout(lab: Lab, directory: string) {
       git(directory, 'commit', '--allow-empty', '--no-gpg-sign', '-m', 'change');
     },
     deploy: () =>
+      release(
+        lab,
+        async (cluster, terminal) =>
+          (await planStack(cluster, await read(terminal), FLAGS, terminal)).plan,
+      ),
+    /** The deploy that takes the place of a Compose project. `meanwhile` runs between its plan and its copy. */
+    moveIn: (meanwhile?: () => void) =>
       release(lab, async (cluster, terminal) => {
-        const written = await desiredStack(
-          'shop',
-          { 'compose-file': [file], profile: [], strict: false },
+        const [key, target] = [join(lab.root, 'server'), '/app'];
+        const mounts = [{ kind: 'directory', key, target }];
+        const containers = [
+          { service: 'shop_web', image: '', digest: '', mounts } as unknown as OldContainer,
+        ];
+        const old = { containers, shell: shellOf(lab), manifests: new Map<string, string>() };
+        const { desired, describe } = await preparedStack(
+          cluster,
+          await read(terminal),
+          FLAGS,
           terminal,
-          { cluster: () => assert.fail(), fetch: 'always' },
+          old,
         );
-        return (await planStack(cluster, written, FLAGS, terminal)).plan;
+        const plan = await planDeploy(cluster, desired, {});
+        meanwhile?.();
+        const copy = { containerId: '', directory: key, target, volume: 'shop_dir-app' };
+        await hostAt(old.shell, 'shop', lab.root, old.manifests).copy(copy, 1);
+        return { ...plan, changes: describe(plan.changes) };
       }),
   };
 }
@@ -183,6 +218,7 @@ export async function openSentLab(t: TestContext) {
   return {
     state,
     secrets,
+    server: directoryAt(join(root, 'server')),
     laptop: checkout(lab, join(root, 'laptop')),
     clone: (commit = 'HEAD') => {
       const directory = fs.mkdtempSync(join(root, 'clone-'));

@@ -6,6 +6,7 @@ import {
   startedMsOf,
   unfinishedMarkerOf,
 } from '../../../shared/model/data/compose-copies.ts';
+import { STATE_DIRECTORY } from '../../../shared/model/data/sent-archives.ts';
 import { LABELS } from '../../../shared/model/labels/table.ts';
 import { TASK_ID_LABEL } from '../../../shared/model/names.ts';
 import { DOCKER_LABEL } from '../../../shared/stack/labels.ts';
@@ -22,6 +23,9 @@ export type HostContainer = {
   readonly service: string;
   readonly needs: readonly string[];
 };
+
+/** The manifest of sent files that each copy begins with, by its volume. */
+export type Manifests = Map<string, string>;
 
 export type Host = {
   /** The project's, without those of `docker compose run`. */
@@ -78,9 +82,22 @@ function containerIn(line: string): readonly HostContainer[] {
 const exists = (volume: string): string =>
   `docker volume inspect -- ${shellQuote(volume)} >/dev/null 2>&1`;
 
+/** For each path: its content as a manifest names it, or an empty text if it is missing. */
+export async function contentsAt(shell: Shell, paths: readonly string[]): Promise<string[]> {
+  const loop = `for path; do
+  if [ -L "$path" ]; then printf 'link-%.32s\\n' "$(readlink -n -- "$path" | sha256sum)"
+  elif [ -f "$path" ]; then printf 'file-%.32s\\n' "$(sha256sum <"$path")"
+  elif [ -d "$path" ]; then echo directory; else echo; fi
+done`;
+  const script = `xargs -0 sh -ec ${shellQuote(loop)} sh`;
+  return (await shell("compare Docker Compose's files", script, paths.join('\0'))).split('\n');
+}
+
 function copyScript(stack: string, copy: Copy, startedMs: number): string {
   const [volume, marker] = [copy.volume, unfinishedMarkerOf(copy.volume)];
   const started = `--label=${LABELS.fromCompose.key}=${Math.max(1, startedMs)}`;
+  // The input is a manifest. A node looks for it beside the data, where no container sees it (SENT10).
+  const state = `"$to/../${STATE_DIRECTORY}"`;
   return `from=$(${sourceScript(copy)})
 [ -d "$from" ] || { echo "the source is no directory" >&2; exit 1; }
 if ${exists(volume)}; then
@@ -91,15 +108,17 @@ docker volume create -- ${shellQuote(marker)}
 docker volume create ${words([`--label=${DOCKER_LABEL}=${stack}`, started, '--', volume])}
 to=$(docker volume inspect --format '{{.Mountpoint}}' -- ${shellQuote(volume)})
 cp -a -- "$from/." "$to"
+manifest=$(cat)
+[ -z "$manifest" ] || { mkdir -m 700 ${state}; printf %s "$manifest" >${state}/manifest; }
 sync -f "$to"`;
 }
 
 /** @param root Docker's data directory */
-export function hostAt(shell: Shell, stack: string, root: string): Host {
+export function hostAt(shell: Shell, stack: string, root: string, manifests?: Manifests): Host {
   // The script of a client that was killed keeps running, so the next one waits for it. Its output has no reader.
-  const change = async (action: string, lines: readonly string[]): Promise<void> => {
+  const change = async (action: string, lines: readonly string[], volume = ''): Promise<void> => {
     const lock = `exec 9<${shellQuote(root)} >/dev/null; flock 9`;
-    if (lines.length > 0) await shell(action, [lock, ...lines].join('\n'));
+    if (lines.length > 0) await shell(action, [lock, ...lines].join('\n'), manifests?.get(volume));
   };
   const docker = (command: string, names: readonly string[]): readonly string[] =>
     names.length === 0 ? [] : [`docker ${command} -- ${words(names)}`];
@@ -116,8 +135,8 @@ export function hostAt(shell: Shell, stack: string, root: string): Host {
         ...docker('update --restart=no', groups.flat()),
         ...groups.flatMap((ids) => docker('stop', ids)),
       ]),
-    copy: (copy, startedMs) =>
-      change(`copy the data of volume ${copy.volume}`, [copyScript(stack, copy, startedMs)]),
+    copy: (copy, ms) =>
+      change(`copy the data of volume ${copy.volume}`, [copyScript(stack, copy, ms)], copy.volume),
     finish: (volumes, networkIds) =>
       change('finish the move from Docker Compose', [
         ...docker('network rm', networkIds),

@@ -6,13 +6,19 @@ import type { DesiredStack, Plan } from '../../../shared/client/deploy/steps.ts'
 import { createdSpecs } from '../../../shared/client/deploy/warnings/warnings.ts';
 import { ClientError } from '../../../shared/client/errors.ts';
 import { withMoveIn } from './describe.ts';
-import { hostAt } from './host.ts';
+import { hostAt, type Manifests } from './host.ts';
 import { obstaclesOf } from './obstacles.ts';
 import { type Shell, shellBeside } from './shell.ts';
 import { surveyHost } from './survey.ts';
 
-/** A shell on the project's host, or a message about its lack. */
-type Access = { readonly shell?: Shell; readonly warnings?: readonly string[] };
+/** A shell on the project's host, or a message about its lack. The plan of the mounts fills `manifests`. */
+type Access = {
+  readonly shell?: Shell;
+  readonly manifests?: Manifests;
+  readonly warnings?: readonly string[];
+};
+
+export type Predecessor = Access & { readonly containers: OldProject };
 
 /** Has neither if the deploy creates no service. */
 export async function accessFor(
@@ -26,7 +32,7 @@ export async function accessFor(
   const first = containers.find(({ service }) => added.has(service)) ?? containers[0];
   if (added.size === 0 || first === undefined) return {};
   const shell = await shellBeside(cluster, socket, first);
-  if (typeof shell !== 'string') return { shell };
+  if (typeof shell !== 'string') return { shell, manifests: new Map() };
   const needs = `must run as root on node ${first.hostname}, or with a full SSH login there`;
   return { warnings: [`to replace the Compose project, "skein deploy" ${needs}; ${shell}`] };
 }
@@ -36,12 +42,12 @@ export async function accessFor(
  *
  * @throws ClientError with everything that would make the move fail
  */
-export async function examineMove({ shell }: Access, stack: string, plan: Plan) {
+export async function examineMove({ shell, manifests }: Access, stack: string, plan: Plan) {
   const { moveIn } = plan;
   if (moveIn === undefined || shell === undefined) return { changes: withMoveIn(plan) };
   const survey = await surveyHost(shell, moveIn);
   const obstacles = [...obstaclesOf(moveIn, survey, createdSpecs(plan))];
   if (obstacles.length > 0) throw new ClientError('refused', obstacles);
-  const move = { moveIn, host: hostAt(shell, stack, survey.root) };
+  const move = { moveIn, host: hostAt(shell, stack, survey.root, manifests) };
   return { changes: withMoveIn(plan, survey), move };
 }

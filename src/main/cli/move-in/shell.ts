@@ -15,7 +15,7 @@ import { isRemoteSocket, remoteOf } from '../remote/selection.ts';
  * @param action completes "cannot ..."
  * @throws ClientError
  */
-export type Shell = (action: string, script: string) => Promise<string>;
+export type Shell = (action: string, script: string, input?: string) => Promise<string>;
 
 /** A copy takes as long as it takes. */
 const DAY_MS = 86_400_000;
@@ -27,9 +27,9 @@ async function localShell(): Promise<Shell | string> {
   if (!isThere) return description;
   const { DOCKER_CONTEXT: _context, DOCKER_TLS_VERIFY: _tls, ...inherited } = process.env;
   const env = { ...inherited, LC_ALL: 'C', DOCKER_HOST: `unix://${socketPath}` };
-  return async (action, script) => {
+  return async (action, script, input = '') => {
     try {
-      return await run('sh', ['-ec', script], { env, timeoutMs: DAY_MS });
+      return await run('sh', ['-ec', script], { env, input, timeoutMs: DAY_MS });
     } catch (error) {
       if (!(error instanceof RunError)) throw error;
       const causes = (error.stderr || error.message).split('\n').slice(-ERROR_LINES);
@@ -43,7 +43,7 @@ async function sshShells(cluster: Cluster, socket: string, nodeId: string): Prom
   const node = (await cluster.control.ListNodes({})).nodes.find(({ id }) => id === nodeId);
   const found = node && (await (await Locator.of(socket)).find(node)).address;
   return (found === undefined ? (await remoteOf(socket)).addresses : [found]).map(
-    (address) => (action, script) => runScript(address, script, { action, asRoot: true }),
+    (at) => (action, script, input) => runScript(at, script, { action, input, asRoot: true }),
   );
 }
 

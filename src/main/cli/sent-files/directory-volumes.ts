@@ -31,9 +31,6 @@ export type DirectoryVolume = {
 
 const NOT_USED = 'the content of the directory on this machine is not used';
 
-const NOT_SENT_YET =
-  "the volume begins with the server's files only; the next deploy compares this machine's with them";
-
 /** It never changes, so that a deploy from another machine restarts nothing. Undefined if no files may be sent. */
 function originFor(source: BindSource, kind: SourceKind, stored: StoredBinds): Origin | undefined {
   const isOlder = stored.hasVolume(source)
@@ -76,9 +73,7 @@ export async function directoryVolume(
   const content: Content =
     origin === undefined
       ? olderContent(source, kind, volume)
-      : stored.comesFromCompose(source)
-        ? { omissions: kind === 'content' ? [NOT_SENT_YET] : [] }
-        : await contentOf(source, kind, stored, archives);
+      : await contentOf(source, kind, stored, archives);
   const { archive, details = [], omissions = [], warnings = [], dangers = [] } = content;
   const labels = {
     [STACK_LABEL]: stored.stack,

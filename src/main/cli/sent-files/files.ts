@@ -6,7 +6,6 @@ import {
   limitsOfCaller,
   notComparedWarning,
 } from '../../../shared/client/deploy/plan/hidden-values.ts';
-import type { OldProject } from '../../../shared/client/deploy/move-in/project.ts';
 import type { Change, DesiredStack } from '../../../shared/client/deploy/steps.ts';
 import { ARCHIVES_CONSTRAINT, isPart } from '../../../shared/model/data/sent-archives.ts';
 import { LABELS } from '../../../shared/model/labels/table.ts';
@@ -18,6 +17,7 @@ import type { LocalProject, RelativeBinds } from '../../../shared/stack/outside.
 import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import { type Mount, MountType } from '../../../shared/wire/gen/types.ts';
 import { CommandError } from '../command-error.ts';
+import type { Predecessor } from '../move-in/mover.ts';
 import { namesText } from '../present/plan.ts';
 import { unfetchedFiles } from '../unfetched-files.ts';
 import { groupWarnings, privacyNotes } from './access-notes.ts';
@@ -81,7 +81,7 @@ export async function planBinds<T extends Written>(
   cluster: Cluster,
   written: T,
   isRemote: boolean,
-  old?: OldProject,
+  old?: Predecessor,
 ): Promise<PlannedBinds<T>> {
   const named = bindSources(written.services, written.relativeBinds);
   if (named.length === 0) return { stack: written, warnings: [], describe: (changes) => changes };

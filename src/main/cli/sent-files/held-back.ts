@@ -103,7 +103,7 @@ export function unsentFileDangers(
       dangerOf(
         paths,
         (list) =>
-          `your changes to ${list}, because Git ignores ${tree.shown(top)} and a container has written there. ` +
+          `your changes to ${list}, because Git ignores ${tree.shown(top)} and it belongs to production. ` +
           adviceFor(tree, top),
       ),
     ),

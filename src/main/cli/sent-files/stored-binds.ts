@@ -2,7 +2,6 @@
 import { posix } from 'node:path';
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import { getsComposeDefaults } from '../../../shared/client/deploy/compose/compose-defaults.ts';
-import type { OldProject } from '../../../shared/client/deploy/move-in/project.ts';
 import { managerFeatures } from '../../../shared/client/features.ts';
 import { namedVolumes } from '../../../shared/client/deploy/volume-owners.ts';
 import type { Outline } from '../../../shared/host/file-archive.ts';
@@ -24,6 +23,7 @@ import type { ManagerFeatures } from '../../../shared/wire/gen/operations.ts';
 import type { ContainerSpec, ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import type { Mount } from '../../../shared/wire/gen/types.ts';
 import type { ListNamedVolumesResponse } from '../../../shared/wire/gen/volumes.ts';
+import type { Predecessor } from '../move-in/mover.ts';
 import {
   type BindSource,
   type BindUse,
@@ -39,6 +39,8 @@ import { featureRefusal } from '../../../shared/model/features.ts';
 
 type Named = Pick<BindSource, 'name'>;
 
+export type Original = Predecessor & { readonly directory: string; readonly volume: string };
+
 type Found = {
   readonly specs: readonly ServiceSpec[];
   readonly known: ListNamedVolumesResponse;
@@ -46,7 +48,7 @@ type Found = {
   readonly managers: readonly ManagerFeatures[];
   readonly files: readonly StoredFile[];
   readonly archives: StoredArchives;
-  readonly old: OldProject;
+  readonly old: Predecessor;
 };
 
 const volumeNameOf = (stack: string, { name }: Named): string => `${stack}_${volumeKeyOf(name)}`;
@@ -60,7 +62,7 @@ export class StoredBinds {
   readonly #containers: ReadonlyMap<string, ContainerSpec>;
   readonly #specs: ReadonlyMap<string, ServiceSpec>;
   readonly #known: ListNamedVolumesResponse;
-  readonly #old: OldProject;
+  readonly #old: Predecessor;
   readonly #nodes: readonly Node[];
   readonly archives: StoredArchives;
   readonly hasComposeDefaults: (use: BindUse) => boolean;
@@ -88,7 +90,7 @@ export class StoredBinds {
     cluster: Cluster,
     stack: string,
     sources: readonly BindSource[],
-    old: OldProject = [],
+    old: Predecessor = { containers: [] },
   ): Promise<StoredBinds> {
     const names = sources.map((source) => volumeNameOf(stack, source));
     const [{ services }, known, { nodes }, managers, archives] = await Promise.all([
@@ -115,14 +117,15 @@ export class StoredBinds {
     );
   }
 
-  /** Whether its volume begins as a copy of the directory that Docker Compose has on a node. */
-  comesFromCompose(source: BindSource): boolean {
-    if (this.#mountsOf(source).length + this.#recordsOf(source).length > 0) return false;
-    return source.uses.some(({ service, target }) =>
-      this.#old
+  /** The directory that Docker Compose has on a node, if the source's volume begins as its copy. */
+  originalOf(source: BindSource): Original | undefined {
+    if (this.#mountsOf(source).length + this.#recordsOf(source).length > 0) return undefined;
+    const [found] = source.uses.flatMap(({ service, target }) =>
+      this.#old.containers
         .flatMap((each) => (each.service === service ? each.mounts : []))
-        .some((mount) => mount.kind === 'directory' && mount.target === target),
+        .filter((mount) => mount.kind === 'directory' && mount.target === target),
     );
+    return found && { ...this.#old, directory: found.key, volume: this.volumeOf(source) };
   }
 
   /** Whether its volume is from a version that sent no files to volumes. */

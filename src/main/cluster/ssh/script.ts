@@ -33,7 +33,7 @@ export type ScriptOptions = {
   readonly action: string;
   readonly asRoot: boolean;
   /** Standard input. Secrets go here, because other users of both hosts can see the script. */
-  readonly input?: string | (() => Readable);
+  readonly input?: string | (() => Readable) | undefined;
   /** Receives the lines that start with `PROGRESS`. */
   readonly report?: ((line: string) => void) | undefined;
 };

@@ -9,7 +9,7 @@ import { ifExists } from '../../../../../shared/host/files.ts';
 import { type Owner, STATE_DIRECTORY } from '../../../../../shared/model/data/sent-archives.ts';
 import { childrenOf } from './container-writes.ts';
 import type { Exposed } from './live-covers.ts';
-import { KEPT } from './manifest.ts';
+import { KEPT } from '../../../../../shared/host/sent-manifest.ts';
 import { moveIn } from './move-in.ts';
 import type { OpenDirectory } from './open-directory.ts';
 import { privateDirectory, removeIfEmpty } from './private-directory.ts';

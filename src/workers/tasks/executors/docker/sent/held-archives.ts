@@ -5,7 +5,7 @@
 import * as fs from 'node:fs/promises';
 import { join } from 'node:path';
 import { ifExists } from '../../../../../shared/host/files.ts';
-import { digestOf } from './manifest.ts';
+import { digestOf } from '../../../../../shared/host/sent-manifest.ts';
 
 export type Held = { readonly archive: string; readonly container: string; readonly path: string };
 

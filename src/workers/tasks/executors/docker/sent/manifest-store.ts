@@ -19,7 +19,7 @@ import {
   parseManifest,
   type PathRecord,
   recordOf,
-} from './manifest.ts';
+} from '../../../../../shared/host/sent-manifest.ts';
 import { markAt, setMark } from './marks.ts';
 import { moveIn } from './move-in.ts';
 import type { OpenDirectory } from './open-directory.ts';

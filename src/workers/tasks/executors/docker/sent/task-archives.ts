@@ -44,7 +44,7 @@ import { Mount, MountType, type SecretReference } from '../../../../../shared/wi
 import { containerUser } from '../container-user.ts';
 import { overridesModes } from '../file-mounts.ts';
 import { coverRunning } from './live-covers.ts';
-import { digestOf } from './manifest.ts';
+import { digestOf } from '../../../../../shared/host/sent-manifest.ts';
 import { type Active, SentVolume } from './sent-volume.ts';
 
 const SERVICE_ID_LABEL = 'com.docker.swarm.service.id';

@@ -7,9 +7,9 @@ import {
   isEntryPath,
   type Outline,
   packedMsOf,
-} from '../../../../../shared/host/file-archive.ts';
-import { isRecord } from '../../../../../shared/kit/is-record.ts';
-import { type Owner, STATE_DIRECTORY } from '../../../../../shared/model/data/sent-archives.ts';
+} from './file-archive.ts';
+import { isRecord } from '../kit/is-record.ts';
+import { type Owner, STATE_DIRECTORY } from '../model/data/sent-archives.ts';
 
 /** The archive that a service's tasks last started with. */
 export type Sender = {
