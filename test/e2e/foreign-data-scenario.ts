@@ -193,7 +193,7 @@ export function describeForeignData(useLab: UseLab): void {
       () => ({ names: ['a', 'b'] }),
     );
 
-    test('[MOVE3] [MOVE6] [MOVE11] one deploy stops a project, copies its data and frees its subnet', async () => {
+    test('[MOVE3] [MOVE6] [MOVE11] [MOVE15] one deploy stops a project, copies its data and frees its subnet', async () => {
       const networks = { default: { ipam: { config: [{ subnet: '172.29.4.0/24' }] } } };
       const keys = (mode: string) => ({
         restart: 'always',
@@ -214,8 +214,15 @@ export function describeForeignData(useLab: UseLab): void {
         networks,
         keys: keys('new'),
       };
+      const reader = ['--name=reader', '--network=none', `-v=${lab.folder('move')}:/all:ro`];
+      await engine.docker('run', '-d', ...reader, 'busybox', 'sleep', '999');
       const { code, stderr } = await tryDeploy('move', project, 'on a', '--yes');
+      await engine.docker('rm', '-f', 'reader');
       assert.equal(code, 0, stderr);
+      assert.match(
+        stderr,
+        /container reader keeps reading \S+, but new data goes to volume move_up/,
+      );
       assert.match(stderr, /replaces Compose's move-db-1/);
       assert.match(stderr, /copy \S+it's \$\(up\) \(\S+\) into volume move_up/);
       assert.match(stderr, /variables that differ: MODE\n/);
@@ -313,6 +320,32 @@ export function describeForeignData(useLab: UseLab): void {
       await engine.docker('kill', 'bare');
       await deploy('bare', NAMED);
       await runs('bare');
+    });
+
+    longTest("[FOR4] a bind mount of a volume's directory is a writer of that volume", async () => {
+      await engine.docker('volume', 'create', 'inner_data');
+      const mount = `-v=${dataOf('inner_data')}:/data`;
+      await engine.docker(
+        'run',
+        '-d',
+        '--name=inner',
+        '--network=none',
+        mount,
+        'busybox',
+        'sleep',
+        '999',
+      );
+      assert.match(await refusal('inner', NAMED), /container inner on node a is writing to volume/);
+      await engine.docker('rm', '-f', 'inner');
+    });
+
+    longTest('[MOVE13] a dropped mount at a volume of the image is refused', async () => {
+      await onNode(
+        `docker create --name=base busybox true && docker commit -c 'VOLUME /data' base declares`,
+      );
+      const keys = { image: 'declares', network_mode: 'none' };
+      await composeUp('dropped', { ...NAMED, keys });
+      assert.match(await refusal('dropped', { mounts: [], keys }), /has dropped_data at \/data/);
     });
 
     longTest('[FOR7] a name in capitals is refused, also when only volumes remain', async () => {

@@ -2,7 +2,7 @@
 import { shellQuote } from '../kit/shell-quote.ts';
 import { stackOf } from './labels.ts';
 import type { Annotations } from '../wire/gen/types.ts';
-import type { ForeignContainer } from '../wire/gen/volumes.ts';
+import type { ForeignContainer, ForeignMount } from '../wire/gen/volumes.ts';
 import { type DataUse, dataText, isWithin } from '../model/data/data.ts';
 import { BIND_LABEL } from '../model/data/node-data.ts';
 import { CAUSE_WORDS } from '../model/tasks/task-cause.ts';
@@ -22,11 +22,10 @@ export const isOfHost = (path: string): boolean => OF_HOST.test(path) || OF_MANY
 /** Log shippers and rotators share its subdirectories with the programs that write there. */
 const LOGS = '/var/log';
 
+export const mayHoldData = (key: string): boolean => !OF_HOST.test(key) && !isWithin(key, LOGS);
+
 const contains = (outer: string, inner: string): boolean =>
-  isWithin(inner, outer) &&
-  !OF_HOST.test(outer) &&
-  !isWithin(outer, LOGS) &&
-  (inner === outer || !OF_MANY.test(outer));
+  isWithin(inner, outer) && mayHoldData(outer) && (inner === outer || !OF_MANY.test(outer));
 
 /** Whether the container belongs to the Compose project that has the name of the service's stack. */
 export const isOfSameProject = ({ project }: ForeignContainer, annotations: Annotations): boolean =>
@@ -50,6 +49,13 @@ export function sharesWrites(
       (volume !== '' && volume === use.mount?.source),
   );
 }
+
+/** Whether a service gets the mount's data, or a part or parent of it in which the files keep their paths. */
+export const hasDataOf = ({ key, volume, target }: ForeignMount, use: DataUse): boolean =>
+  key === use.key ||
+  (volume !== '' && volume === use.mount?.source) ||
+  (isWithin(use.target, target) && use.key === key + use.target.slice(target.length)) ||
+  (isWithin(target, use.target) && key === use.key + target.slice(use.target.length));
 
 export const stopCommand = ({ name }: ForeignContainer): string =>
   `docker stop ${shellQuote(name)}`;

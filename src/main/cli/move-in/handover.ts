@@ -36,7 +36,7 @@ export class Handover {
   #before: readonly HostContainer[] = [];
   readonly #made: string[] = [];
 
-  /** @param confirm throws once another deploy has the stack's lock */
+  /** @param confirm throws after Ctrl-C, or once another deploy has the stack's lock */
   constructor(host: Host, plan: MoveIn, confirm: () => Promise<void>) {
     this.#host = host;
     this.#plan = plan;
@@ -72,9 +72,8 @@ export class Handover {
     await this.#host.finish(this.#made, networkIds);
   }
 
-  /** Call only if the stack has no service, which could write to the same data or to a copy. */
+  /** Call only with the lock, and if the stack has no service, which could write to the same data or to a copy. */
   async undo(): Promise<void> {
-    await this.#confirm();
     const volumes = this.#plan.copies.map(({ volume }) => volume);
     try {
       // First, because a full disk would keep the containers from starting.

@@ -5,32 +5,36 @@ import type { Cluster } from '../../../shared/client/cluster.ts';
 import { specFacts } from '../../../shared/client/consequences/facts.ts';
 import { planMoveIn } from '../../../shared/client/deploy/move-in/plan.ts';
 import { readOldProject } from '../../../shared/client/deploy/move-in/project.ts';
-import type { Plan } from '../../../shared/client/deploy/steps.ts';
+import { encodeSpec, type Plan } from '../../../shared/client/deploy/steps.ts';
 import { ClientError } from '../../../shared/client/errors.ts';
 import { unfinishedMarkerOf } from '../../../shared/model/data/compose-copies.ts';
+import { declaredSpecData } from '../../../shared/model/data/data.ts';
 import { readStack } from '../../../shared/stack/in-memory.ts';
 import { PlannedChange } from '../../../shared/wire/gen/consequences.ts';
 import { Node, Service } from '../../../shared/wire/gen/objects.ts';
-import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
+import { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import { NodeStatusState } from '../../../shared/wire/gen/types.ts';
 import { ForeignContainer, type ForeignMount } from '../../../shared/wire/gen/volumes.ts';
 import { LeaderLab } from '../../orchestration/leader/testing/lab.ts';
 import { composeProject } from '../../workloads/volumes/foreign/project.ts';
 import { composeRefusals } from '../../workloads/volumes/foreign/refusals.ts';
 import { CommandError } from '../command-error.ts';
+import { staleReaders, withMoveIn } from './describe.ts';
 import type { Host } from './host.ts';
 import { deployAround } from './move.ts';
 import { obstaclesOf } from './obstacles.ts';
 
 const FILE = {
   services: {
-    db: { image: 'postgres', volumes: ['rows:/rows'] },
+    db: { image: 'db', volumes: ['rows:/rows'] },
     web: { image: 'web', volumes: ['up:/up'], ports: ['80:80'] },
   },
   volumes: { rows: {}, up: {} },
   networks: { default: { ipam: { config: [{ subnet: '172.29.4.0/24' }] } } },
 };
-const DESIRED = readStack({ name: 's', files: { 'compose.yaml': JSON.stringify(FILE) } });
+const stackOf = (file: object) =>
+  readStack({ name: 's', files: { 'compose.yaml': JSON.stringify(file) } });
+const DESIRED = stackOf(FILE);
 const UPLOADS = { kind: 'directory', key: '/srv/s/up', target: '/up' };
 
 const lab = new LeaderLab();
@@ -45,6 +49,10 @@ type Container = {
   readonly project: string;
   readonly mounts: readonly Partial<ForeignMount>[];
   readonly needs: readonly string[];
+  /** By default, its ID is also its service and its image. */
+  readonly service?: string;
+  readonly image?: string;
+  readonly imageVolumes?: readonly string[];
   isRunning: boolean;
   restart: string;
   startedMs: number;
@@ -65,6 +73,7 @@ class Killed extends Error {}
 
 /** A server, on which visitors upload a file between any two steps. */
 class World {
+  desired = DESIRED;
   containers = [
     container('db', { mounts: [{ kind: 'volume', key: 's_rows', target: '/rows' }] }),
     container('web', { mounts: [UPLOADS], needs: ['db'] }),
@@ -105,19 +114,22 @@ class World {
   }
 
   async plan(isAllowed: boolean) {
-    const reported = this.containers.map(({ id, project, mounts, isRunning, startedMs }) => {
-      const ports = id === 'proxy' && isRunning ? [{ port: 80, protocol: 'tcp' }] : [];
-      const networks = [{ id: 'net', name: 's_default', subnets: this.subnets }];
-      const compose = { id, image: id, startedMs, ports, networks };
-      return ForeignContainer.create({
-        name: id,
-        service: id,
-        project,
-        mounts,
-        isRunning,
-        compose,
-      });
-    });
+    const reported = this.containers.map(
+      ({ id, project, mounts, isRunning, startedMs, ...more }) => {
+        const { service = id, image = id, imageVolumes = [] } = more;
+        const ports = id === 'proxy' && isRunning ? [{ port: 80, protocol: 'tcp' }] : [];
+        const networks = [{ id: 'net', name: 's_default', subnets: this.subnets }];
+        const compose = { id, image, imageVolumes, startedMs, ports, networks };
+        return ForeignContainer.create({
+          name: id,
+          service,
+          project,
+          mounts,
+          isRunning,
+          compose,
+        });
+      },
+    );
     const holders = (name: string) => {
       const { startedMs } = this.volumes.get(name) ?? {};
       if (startedMs === undefined) return [];
@@ -126,7 +138,7 @@ class World {
       ];
     };
     const inventory = { holders, containers: new Map([['a', reported]]) };
-    const specs = DESIRED.services.filter((spec) => !this.services.includes(spec));
+    const specs = this.desired.services.filter((spec) => !this.services.includes(spec));
     const facts = specFacts(this.services.map((spec) => Service.create({ spec })));
     const refusals = lab.store.view((view) =>
       composeRefusals(view, inventory, facts, PlannedChange.create({ specs })),
@@ -138,8 +150,10 @@ class World {
       found: refusals,
       steps: refusals.flatMap(({ step, text }) => (step ? { ...step, refusal: text } : [])),
       containers: await readOldProject(cluster, 's'),
-      created: { services: specs, networks: DESIRED.networks },
-      names: ['s_db', 's_web'],
+      created: { services: specs, networks: this.desired.networks },
+      names: this.desired.services.map(({ annotations }) => annotations.name),
+      nodes: lab.store.view((view) => [...view.nodes.all()]),
+      isBuilt: ({ annotations }) => this.desired.composeOnly?.[annotations.name]?.isBuilt === true,
       isAllowed,
     });
     const textsOf = (all: typeof found): string => all.map(({ text }) => text).join('\n');
@@ -343,12 +357,30 @@ test('[MOVE9] a failure at any step restores the project, unless a service exist
   }
 });
 
+test('[MOVE9] Ctrl-C at any step before the first service restores the project', async () => {
+  const others = process.rawListeners('SIGINT');
+  const own = () => process.rawListeners('SIGINT').filter((each) => !others.includes(each));
+  const early = new Set<World>();
+  const interrupt = (world: World, isFirst: boolean): void => {
+    if (!isFirst || world.services.length > 0) return;
+    early.add(world);
+    for (const listener of own()) listener('SIGINT');
+  };
+  for await (const world of cutWorlds(interrupt)) {
+    assert.deepEqual(own(), []);
+    if (!early.has(world)) continue;
+    assert.deepEqual([world.services, [...world.volumes.keys()]], [[], ['s_rows']]);
+    assert.ok(world.containers.every((each) => each.isRunning && each.restart === 'always'));
+  }
+  assert.ok(early.size > 10);
+});
+
 test('[MOVE10] another holder of a port or of the subnet, and too little space, are refused', async () => {
   const { moveIn = assert.fail(), specs } = await new World().plan(true);
   const http = { address: '', port: 80, protocol: 'tcp', program: 'nginx', process: '' };
   const fine = { root: '/d', freeBytes: 200, sizes: [100], listeners: [http], attached: [] };
   const obstacles = (survey: object, plan = moveIn): string =>
-    [...obstaclesOf(plan, { ...fine, variables: [], ...survey }, specs)].join('\n');
+    [...obstaclesOf(plan, { ...fine, variables: [], mounts: [], ...survey }, specs)].join('\n');
   assert.equal(obstacles({ attached: ['web'] }), '');
   assert.match(obstacles({ attached: ['mail'] }), /container mail/);
   assert.match(obstacles({ freeBytes: 100 }), /make room/);
@@ -362,4 +394,136 @@ test('[MOVE10] another holder of a port or of the subnet, and too little space, 
     { port: 81 },
   ])
     assert.equal(obstacles({ listeners: [{ ...http, ...other }] }, noProxy), '');
+});
+
+/** Such as `rows:/data`, `/srv/s/data:/data`, or `:/data` for an anonymous volume. */
+function reportedMount(text: string): Partial<ForeignMount> {
+  const [source = '', target = ''] = text.split(':');
+  if (source.startsWith('/')) return { kind: 'directory', key: source, target };
+  const key = source === '' ? 'f'.repeat(64) : `s_${source}`;
+  return { kind: source === '' ? 'anonymous' : 'volume', key, volume: key, target };
+}
+
+/** Compose runs the service db with `pg:15` and these mounts. */
+function worldWith(old: readonly string[], services: object, more?: Partial<Container>): World {
+  const world = new World();
+  world.containers = [container('db', { image: 'pg:15', mounts: old.map(reportedMount), ...more })];
+  world.desired = stackOf({ services, volumes: { rows: {}, other: {}, dir: {} } });
+  return world;
+}
+
+const dbWith = (volumes: readonly unknown[], more?: object) => ({
+  db: { image: 'pg:15', volumes, ...more },
+});
+
+test('[MOVE13] [MOVE14] whatever the files say, a move gives a service its data with its image, or is refused', async () => {
+  // From a laptop, a relative directory is the volume "dir". On the server, it is a path in some checkout.
+  const sources = ['rows:', 'other:', 'dir:', '/p/data:', '/q/data:', '/p/data/sub:', ''];
+  const mounts = sources.flatMap((source) =>
+    ['/data', '/db', '/data/sub'].map((to) => source + to),
+  );
+  const variants = ['pg:15', 'pg:latest'].flatMap((image) =>
+    [true, false].flatMap((isRunning) =>
+      ['db', 'renamed'].map((key) => ({ image, isRunning, key })),
+    ),
+  );
+  let moves = 0;
+  for (const old of ['rows:/data', '/p/data:/data', ':/data']) {
+    for (const mount of mounts) {
+      for (const { image, isRunning, key } of variants) {
+        // A service with another name and no common path is another service.
+        if (key === 'renamed' && !mount.endsWith(':/data')) continue;
+        const world = worldWith([old], { [key]: { image, volumes: [mount] } }, { isRunning });
+        const { refused, specs, moveIn } = await world.plan(true);
+        const [use = assert.fail()] = specs.flatMap(declaredSpecData);
+        const hasData =
+          use.key === reportedMount(old).key ||
+          `${old} ${mount}` === '/p/data:/data /p/data/sub:/data/sub' ||
+          moveIn?.copies.some(({ volume }) => volume === use.key) === true;
+        // The stored volume "rows" may be a copy that was made by hand.
+        const isByHand = mount === 'rows:/data';
+        const isHarmless = (hasData || isByHand) && image === 'pg:15';
+        const title = JSON.stringify({ old, mount, image, isRunning, key, refused });
+        assert.equal(refused === '', isHarmless, title);
+        if (isHarmless) moves += 1;
+      }
+    }
+  }
+  assert.ok(moves > 20);
+});
+
+test('[MOVE13] data is not lost to a volume of the image, a tmpfs, another mount or another node', async () => {
+  const elsewhere = { deploy: { placement: { constraints: ['node.hostname==b'] } } };
+  for (const world of [
+    worldWith(['rows:/data'], dbWith([]), { imageVolumes: ['/data'] }),
+    worldWith(['rows:/data'], dbWith(['rows:/db']), { imageVolumes: ['/data'] }),
+    worldWith(['rows:/data'], dbWith([{ type: 'tmpfs', target: '/data' }])),
+    worldWith(['rows:/data'], dbWith(['rows:/data', 'other:/data/sub'])),
+    worldWith(['/p/data:/data', 'rows:/rows'], dbWith(['rows:/data'])),
+    worldWith(['rows:/data'], dbWith(['rows:/data'], elsewhere)),
+  ]) {
+    for (const hasShell of [true, false])
+      assert.match((await world.plan(hasShell)).refused, /s_db without its data.*second deploy/);
+  }
+});
+
+test('[MOVE13] [MOVE14] dropped mounts and services, built images and images without data are not refused', async () => {
+  const proxied = worldWith(['rows:/data'], dbWith(['rows:/data'], { ports: ['80:80'] }));
+  proxied.containers.push(container('proxy', { mounts: [reportedMount('certs:/data')] }));
+  const worlds = [
+    proxied,
+    worldWith(['rows:/data'], { worker: { image: 'app', volumes: ['other:/data'] } }),
+    worldWith(['rows:/data'], dbWith(['rows:/data'], { build: '.', image: 'app' })),
+    worldWith(['rows:/data'], dbWith(['rows:/data', 'other:/cache'])),
+    worldWith(['/p:/app', '/p/up:/app/up'], dbWith(['dir:/app/up'])),
+    worldWith(['/p/logs:/logs', 'rows:/data'], dbWith(['rows:/data', '/q/conf:/conf:ro'])),
+    worldWith(['/var/log/app:/logs'], dbWith(['other:/cache'])),
+    worldWith(['/link:/data', '/real:/data'], dbWith(['/link:/data'])),
+    worldWith(['/p:/app'], dbWith([], { image: 'pg:18' })),
+  ];
+  for (const [at, world] of worlds.entries())
+    assert.equal((await world.plan(true)).refused, '', `case ${at}`);
+});
+
+test('[MOVE3] replicas get one refusal, and no command that merges their volumes', async () => {
+  const refusedWith = async (old: string, services: object): Promise<string> => {
+    const world = worldWith([old], services);
+    world.containers.push({ ...world.containers[0]!, id: 'db2', service: 'db' });
+    return (await world.plan(true)).refused;
+  };
+  assert.match(await refusedWith(':/data', dbWith(['dir:/data'])), /^cannot fill volume s_dir.*$/);
+  assert.match(await refusedWith('rows:/data', dbWith(['dir:/data'])), /^.*docker rm db db2$/);
+});
+
+test('[MOVE11] the plan shows another image and a dropped volume, and no outage of a stopped project', async () => {
+  const world = worldWith(['rows:/data'], dbWith([], { image: 'pg:18' }));
+  const { specs, moveIn = assert.fail() } = await world.plan(true);
+  const created = { kind: 'service', name: 's_db', id: '' } as const;
+  const steps = specs.map((spec) => ({
+    ...created,
+    op: 'create' as const,
+    spec: encodeSpec(ServiceSpec, spec),
+  }));
+  const changes = [{ ...created, action: 'created' as const }];
+  assert.deepEqual(withMoveIn({ refusals: [], services: [], steps, changes, moveIn })[0]?.details, [
+    "replaces Compose's db",
+    'image: pg:15 -> pg:18',
+    "the server's s_rows is no longer used",
+  ]);
+  const stopped = worldWith(['/p/data:/data'], dbWith(['dir:/data']), { isRunning: false });
+  assert.match((await stopped.plan(true)).dangers, /it copies its data$/);
+});
+
+test('[MOVE15] each container that stays and mounts a copied directory is named', async () => {
+  const { moveIn = assert.fail() } = await new World().plan(true);
+  const mounts = Object.entries({
+    web: '/srv/s/up',
+    mail: '/srv/s/up/mail',
+    backup: '/srv/s',
+    sibling: '/srv/s/up2',
+    metrics: '/',
+    cache: 'tmpfs',
+  });
+  const names = Array.from(staleReaders(moveIn, mounts), ({ text }) => text.split(' ')[1]);
+  assert.deepEqual(names, ['mail', 'backup']);
 });

@@ -5,6 +5,7 @@ import type { StackLock } from '../../../shared/client/deploy/apply/lock.ts';
 import { resuming } from '../../../shared/client/deploy/apply/resume.ts';
 import type { MoveIn } from '../../../shared/client/deploy/move-in/plan.ts';
 import type { Plan } from '../../../shared/client/deploy/steps.ts';
+import { ClientError } from '../../../shared/client/errors.ts';
 import { whyOf } from '../../../shared/kit/why.ts';
 import { ofStack } from '../../../shared/stack/labels.ts';
 import { asCommandError } from '../command-error.ts';
@@ -47,8 +48,9 @@ function wayBack({ lock: { stack }, moveIn: { hostname, copies } }: Context): re
 async function afterFailure(context: Context, handover: Handover): Promise<readonly string[]> {
   const { cluster, lock, moveIn } = context;
   try {
-    const { services } = await cluster.control.ListServices({});
+    const { services } = await resuming(cluster, () => cluster.control.ListServices({}), lock);
     if (ofStack(lock.stack, services).length > 0) return wayBack(context);
+    await resuming(cluster, lock.confirm, lock);
     await handover.undo();
     return [`Docker Compose's containers on node ${moveIn.hostname} are as before the deploy`];
   } catch (error) {
@@ -63,17 +65,29 @@ export async function deployAround(
 ): Promise<void> {
   const { cluster, lock, host, moveIn } = context;
   const note = (text: string): void => lock.onNote?.(text);
-  const handover = new Handover(host, moveIn, () => resuming(cluster, lock.confirm, lock));
+  const interrupt = new AbortController();
+  const onInterrupt = (): void => {
+    note('Interrupted; undoing the move. Another Ctrl-C can leave the application down');
+    interrupt.abort(new ClientError('interrupted', 'the deploy was interrupted'));
+  };
+  const handover = new Handover(host, moveIn, async () => {
+    await resuming(cluster, lock.confirm, lock);
+    interrupt.signal.throwIfAborted();
+  });
   let isHandedOver = false;
   try {
     await deploy(async () => {
+      process.once('SIGINT', onInterrupt);
       try {
         await handover.run(note);
         await awaitAccepted(context);
+        interrupt.signal.throwIfAborted();
       } catch (error) {
         if (handover.hasBegun) for (const line of await afterFailure(context, handover)) note(line);
         // It is no failure of a release, whose closing lines would call the application down.
-        throw asCommandError(error) ?? error;
+        throw asCommandError(interrupt.signal.reason ?? error) ?? error;
+      } finally {
+        process.off('SIGINT', onInterrupt);
       }
       isHandedOver = true;
     });
@@ -83,4 +97,5 @@ export async function deployAround(
   }
   note(`Check your data, and then run "docker compose down" on node ${moveIn.hostname}`);
   note('Make sure that no CI job or systemd unit runs "docker compose up" there again');
+  note('If a tag has moved, the next deploy with --yes can upgrade its service');
 }

@@ -5,7 +5,7 @@ import type { OldProject } from '../../../shared/client/deploy/move-in/project.t
 import type { DesiredStack, Plan } from '../../../shared/client/deploy/steps.ts';
 import { createdSpecs } from '../../../shared/client/deploy/warnings/warnings.ts';
 import { ClientError } from '../../../shared/client/errors.ts';
-import { withMoveIn } from './describe.ts';
+import { staleReaders, withMoveIn } from './describe.ts';
 import { hostAt, type Manifests } from './host.ts';
 import { obstaclesOf } from './obstacles.ts';
 import { type Shell, shellBeside } from './shell.ts';
@@ -49,5 +49,6 @@ export async function examineMove({ shell, manifests }: Access, stack: string, p
   const obstacles = [...obstaclesOf(moveIn, survey, createdSpecs(plan))];
   if (obstacles.length > 0) throw new ClientError('refused', obstacles);
   const move = { moveIn, host: hostAt(shell, stack, survey.root, manifests) };
-  return { changes: withMoveIn(plan, survey), move };
+  const dangers = [...(plan.dangers ?? []), ...staleReaders(moveIn, survey.mounts)];
+  return { changes: withMoveIn(plan, survey), dangers, move };
 }

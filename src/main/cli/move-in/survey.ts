@@ -24,11 +24,14 @@ export type Survey = {
   readonly listeners: readonly Listener[];
   /** The names of the running containers on the networks that the move removes. */
   readonly attached: readonly string[];
+  /** Of all running containers: the container's name, and a path or a volume's name. */
+  readonly mounts: readonly (readonly string[])[];
   /** For each replaced container: all its variables, and those of its image. */
   readonly variables: readonly { readonly own: Variables; readonly ofImage: Variables }[];
 };
 
 const ATTACHED_FORMAT = '{{range .Containers}}attached={{.Name}}\n{{end}}';
+const MOUNTS_FORMAT = '{{range .Mounts}}mount={{$.Name}} {{or .Name .Source .Type}}\n{{end}}';
 
 function scriptOf({ copies, networks, replaced }: MoveIn): string {
   // A file that disappears while du runs is no failure.
@@ -45,6 +48,7 @@ echo "free=$(du -sk -- "$root/volumes/"${shellQuote(copy.volume)} 2>/dev/null | 
 image=$(docker container inspect --format '{{.Image}}' -- ${shellQuote(id)})
 echo "image-env=$(docker image inspect --format '{{json .Config.Env}}' "$image" 2>/dev/null | base64 | tr -d '\\n')"`,
   );
+  // Nor is a container that disappears, or the lack of any.
   return `root=$(docker info --format '{{.DockerRootDir}}')
 printf 'root=%s\\n' "$root"
 echo "free=$(df -Pk -- "$root/volumes" | awk 'NR == 2 { print $4 }')"
@@ -53,6 +57,7 @@ printf '%s\\n' "$sockets" | sed 's/^/socket=/'
 for pid in $(printf %s "$sockets" | grep -o 'pid=[0-9]*' | cut -d = -f 2 | sort -u); do
   printf 'process=%s %s\\n' "$pid" "$(cat "/proc/$pid/cgroup" "/proc/$pid/cmdline" 2>/dev/null | tr '\\n\\0' '  ' | cut -c 1-1000)"
 done
+docker container inspect --format ${shellQuote(MOUNTS_FORMAT)} $(docker ps --quiet) 2>/dev/null || true
 ${[...sizes, ...attached, ...variables].join('\n')}`;
 }
 
@@ -90,6 +95,7 @@ export async function surveyHost(shell: Shell, plan: MoveIn): Promise<Survey> {
     sizes: valuesOf(output, 'size').map((each) => (each === '' ? undefined : Number(each) * 1024)),
     listeners: listenersIn(output),
     attached: valuesOf(output, 'attached'),
+    mounts: valuesOf(output, 'mount').map((line) => /^\/(\S+) (.*)/.exec(line)?.slice(1) ?? []),
     variables: valuesOf(output, 'env').map((json, at) => ({
       own: variablesOfJson(json),
       ofImage: variablesOfJson(ofImages[at]?.toString()),

@@ -4770,6 +4770,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['is_one_off', 'isOneOff', 5, 'bool', 'optional'],
     ['ports', 'ports', 6, 'skein.v1.ComposePort', 'repeated'],
     ['networks', 'networks', 7, 'skein.v1.ComposeNetwork', 'repeated'],
+    ['image_volumes', 'imageVolumes', 8, 'string', 'repeated'],
   ],
   'skein.v1.ForeignContainer': [
     ['name', 'name', 1, 'string', 'optional'],

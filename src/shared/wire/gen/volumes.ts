@@ -3126,9 +3126,10 @@ export type ComposeDetails = {
   readonly isOneOff: boolean;
   readonly ports: readonly ComposePort[];
   readonly networks: readonly ComposeNetwork[];
+  readonly imageVolumes: readonly string[];
 };
 
-const KNOWN_ComposeDetails: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7]);
+const KNOWN_ComposeDetails: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8]);
 export const ComposeDetails: Codec<ComposeDetails> = {
   name: 'skein.v1.ComposeDetails',
   create(init: Init<ComposeDetails> = {}): ComposeDetails {
@@ -3140,12 +3141,17 @@ export const ComposeDetails: Codec<ComposeDetails> = {
       isOneOff: init.isOneOff ?? false,
       ports: (init.ports ?? []).map((v) => ComposePort.create(v)),
       networks: (init.networks ?? []).map((v) => ComposeNetwork.create(v)),
+      imageVolumes: [...(init.imageVolumes ?? [])],
     };
   },
   encode: (message) => encodeWith(ComposeDetails.write, message),
   decode: (bytes) => decodeWith('skein.v1.ComposeDetails', ComposeDetails.read, bytes),
   write(w: Writer, m: ComposeDetails): void {
     let mark = 0;
+    for (let i = m.imageVolumes.length - 1; i >= 0; i -= 1) {
+      w.string(m.imageVolumes[i]!);
+      w.varint(66);
+    }
     for (let i = m.networks.length - 1; i >= 0; i -= 1) {
       mark = w.length;
       ComposeNetwork.write(w, m.networks[i]!);
@@ -3188,6 +3194,7 @@ export const ComposeDetails: Codec<ComposeDetails> = {
     let _isOneOff: boolean = false;
     const _ports: ComposePort[] = [];
     const _networks: ComposeNetwork[] = [];
+    const _imageVolumes: string[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -3214,6 +3221,9 @@ export const ComposeDetails: Codec<ComposeDetails> = {
           _networks.push(ComposeNetwork.read(r, (inner = r.nested(end))));
           r.leave(inner);
           break;
+        case 66:
+          _imageVolumes.push(r.string());
+          break;
         default:
           r.skip(tag, KNOWN_ComposeDetails);
       }
@@ -3226,6 +3236,7 @@ export const ComposeDetails: Codec<ComposeDetails> = {
       isOneOff: _isOneOff,
       ports: _ports,
       networks: _networks,
+      imageVolumes: _imageVolumes,
     };
   },
 };

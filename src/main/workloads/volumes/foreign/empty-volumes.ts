@@ -160,11 +160,6 @@ export function* emptyVolumes(compared: Compared): Iterable<Refusal> {
         `on volume ${volume}, which is an earlier copy: ${placeText(source)}, and may have written more since. ` +
           `To copy it again, and lose what only the volume has, run "${removal} volume rm ${shellQuote(volume)}". To keep the volume, run on that node: ${forget}`,
       );
-    } else if (use?.file?.isState === true && before === undefined && source.isSame) {
-      yield refuse(
-        `with this machine's ${use.name}: Docker Compose's container ${container.name} writes to its own on node ${container.hostname}. ` +
-          `To keep that file, mount its absolute path, ${printable(source.key)}. To leave it behind, run on that node: ${forget}`,
-      );
     }
   }
 }

@@ -13,6 +13,7 @@ import type { ComposeNetwork } from '../../../wire/gen/volumes.ts';
 import { type Finding, warning } from '../../consequences/facts.ts';
 import { collides, neededPorts, portText } from './ports.ts';
 import type { OldContainer } from './project.ts';
+import { changeRefusals, type Surroundings } from './unchanged.ts';
 
 export type Copy = Omit<MoveInStep, 'refusal'>;
 
@@ -28,16 +29,13 @@ export type MoveIn = {
   readonly networks: readonly ComposeNetwork[];
 };
 
-type Given = {
+type Given = Surroundings & {
   readonly found: readonly Consequence[];
   readonly steps: readonly MoveInStep[];
-  readonly containers: readonly OldContainer[];
   readonly created: {
     readonly services: readonly ServiceSpec[];
     readonly networks: readonly NetworkSpec[];
   };
-  /** Of all services of the files. */
-  readonly names: readonly string[];
   readonly isAllowed: boolean;
 };
 
@@ -86,9 +84,10 @@ function heldSubnets({ containers, created }: Given) {
 function copiesOf(steps: readonly MoveInStep[]): { copies: Copy[]; refusals: Finding[] } {
   const copying = steps.filter(({ volume }) => volume !== '');
   const [copies, refusals]: [Copy[], Finding[]] = [[], []];
-  for (const group of Map.groupBy(copying, ({ volume }) => volume).values()) {
+  for (const [volume, group] of Map.groupBy(copying, (step) => step.volume)) {
     const sources = new Set(group.map((each) => each.directory || each.containerId + each.target));
-    if (sources.size > 1) refusals.push(...group.map((step) => finding('refusal', step.refusal)));
+    const text = `cannot fill volume ${volume}: Docker Compose's containers have ${sources.size} different directories or anonymous volumes for it. Give each its own volume, or stop and remove the containers whose data you do not need`;
+    if (sources.size > 1) refusals.push(finding('refusal', text));
     else copies.push(...group.slice(0, 1));
   }
   return { copies, refusals };
@@ -101,10 +100,9 @@ function dangerOf({ hostname, replaced, copies }: MoveIn): readonly Finding[] {
     ...(copies.length > 0 ? ['copies its data'] : []),
   ];
   if (actions.length === 0) return [];
-  const text =
-    `this takes the place of the Compose project on node ${hostname}: it ${actions.join(', and ')}. ` +
-    'The application is down until the new services answer';
-  return [finding('warning', text)];
+  const text = `this takes the place of the Compose project on node ${hostname}: it ${actions.join(', and ')}`;
+  const outage = '. The application is down until the new services answer';
+  return [finding('warning', running.length > 0 ? text + outage : text)];
 }
 
 function* notesOf({ replaced, left, networks }: MoveIn): Iterable<string> {
@@ -119,7 +117,9 @@ export function planMoveIn(given: Given): {
   readonly found: readonly Consequence[];
   readonly moveIn?: MoveIn;
 } {
-  const { found, steps, containers, created, names, isAllowed } = given;
+  const { steps, containers, created, names, isAllowed } = given;
+  const changes = created.services.flatMap((spec) => [...changeRefusals(spec, given)]);
+  const found = [...given.found, ...[...new Set(changes)].map((text) => finding('refusal', text))];
   const [ports, subnets] = [heldPorts(given), heldSubnets(given)];
   const refused = [...found, ...[...ports, ...subnets].map((each) => each.refusal)];
   const causeOf = (container: OldContainer): string | undefined => {

@@ -206,6 +206,8 @@ export async function planDeploy(
     containers,
     created,
     names: desired.services.map((spec) => nameOf({ spec })),
+    nodes: current.nodes,
+    isBuilt: (spec) => desired.composeOnly?.[nameOf({ spec })]?.isBuilt === true,
     isAllowed: options?.movesIn === true,
   });
   return { ...finished(drafted, [...found, ...reruns, ...ofVariables]), ...(moveIn && { moveIn }) };

@@ -3,6 +3,7 @@ import type Docker from 'dockerode';
 import { call, ignoring } from '../../../../../shared/host/docker/calls.ts';
 import { COMPOSE_LABELS, startedMsOf } from '../../../../../shared/model/data/compose-copies.ts';
 import { parseImageReference } from '../../../../../shared/model/images/image-reference.ts';
+import { cleanPath } from '../../../../../shared/model/tasks/docker-socket.ts';
 import type { ComposeDetails, ComposeNetwork } from '../../../../../shared/wire/gen/volumes.ts';
 
 function digestOf(image: string, repoDigests: readonly string[]): string {
@@ -45,6 +46,8 @@ export async function composeDetailsOf(
     const found = await ignoring([404, 500], call(inspect));
     if (found === undefined) continue;
     const { Config, State } = found;
+    const inspectImage = () => docker.getImage(each.ImageID).inspect();
+    const image = Config.Volumes ? await ignoring([404, 500], call(inspectImage)) : undefined;
     const repoDigests = images.find(({ Id }) => Id === each.ImageID)?.RepoDigests ?? [];
     details.set(each.Id, {
       id: each.Id,
@@ -57,6 +60,7 @@ export async function composeDetailsOf(
         .map(({ IP: address, PublicPort: port, Type: protocol }) => ({ address, port, protocol }))
         .toSorted((a, b) => JSON.stringify(a).localeCompare(JSON.stringify(b))),
       networks: networksOf(each, networks),
+      imageVolumes: Object.keys(image?.Config.Volumes ?? {}).map(cleanPath),
     });
   }
   return details;

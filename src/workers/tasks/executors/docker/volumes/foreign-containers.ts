@@ -4,7 +4,7 @@ import { call } from '../../../../../shared/host/docker/calls.ts';
 import { listRunning } from '../../../../../shared/host/docker/list-running.ts';
 import type { Cancellation } from '../../../../../shared/host/tasks/cancellation.ts';
 import { COMPANION } from '../../../../../shared/model/nodes/companion.ts';
-import { type DataUse, declaredTaskData } from '../../../../../shared/model/data/data.ts';
+import { type DataUse, declaredTaskData, isWithin } from '../../../../../shared/model/data/data.ts';
 import { REPORTED_CONTAINERS_MAX, sharesWrites } from '../../../../../shared/stack/foreign-data.ts';
 import { TASK_ID_LABEL } from '../../../../../shared/model/names.ts';
 import { MOUNT_REPORT_LIMITS, ANONYMOUS } from '../../../../../shared/model/data/node-data.ts';
@@ -61,13 +61,17 @@ async function describeMount(
     const taskId = owner?.Labels[TASK_ID_LABEL] ?? '';
     return [{ kind: 'anonymous', key: volume, volume, target, taskId }];
   }
-  const found = volumes.find(({ Name }) => Name === volume);
+  // A bind mount may reach into a volume's directory.
+  const found = volumes.find(({ Name, Mountpoint }) =>
+    Type === 'bind' ? Mountpoint !== '' && isWithin(Source, Mountpoint) : Name === volume,
+  );
   const use =
     Type === 'bind'
       ? usesOfMounts([{ type: MountType.BIND, source: Source }])[0]
       : useOfVolume(volume, found);
   if (use === undefined) return [];
-  return (await keysOf(use)).map((key) => ({ kind: use.kind, key, volume, target, taskId: '' }));
+  const mount = { kind: use.kind, volume: found?.Name ?? volume, target, taskId: '' };
+  return (await keysOf(use)).map((key) => ({ ...mount, key }));
 }
 
 async function describe(
