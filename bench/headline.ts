@@ -125,15 +125,18 @@ async function runRounds(
   title: string,
 ): Promise<void> {
   const results = new Map<string, Map<string, Measured[]>>();
+  async function runWorks(side: Side, round: number): Promise<void> {
+    for (const { name, tasks } of worksFor(side.plan.like, works)) {
+      session.note(`  round ${round} of ${rounds}: "${name}" on ${side.name} ...`);
+      for (const measured of await SHAPES[name](side, tasks)) {
+        const work = `${measured.shape}, ${tasks.toLocaleString('en')} tasks`;
+        results.getOrInsert(work, new Map()).getOrInsert(side.name, []).push(measured);
+      }
+    }
+  }
   for (let round = 1; round <= rounds; round += 1) {
     for (const side of round % 2 === 1 ? sides : sides.toReversed()) {
-      for (const { name, tasks } of worksFor(side.plan.like, works)) {
-        session.note(`  round ${round} of ${rounds}: "${name}" on ${side.name} ...`);
-        for (const measured of await SHAPES[name](side, tasks)) {
-          const work = `${measured.shape}, ${tasks.toLocaleString('en')} tasks`;
-          results.getOrInsert(work, new Map()).getOrInsert(side.name, []).push(measured);
-        }
-      }
+      await runWorks(side, round);
       // Wait until the manager is idle, so that removing its tasks does not slow down the next
       // side.
       await untilAtRest(side.manager.stat);

@@ -107,22 +107,23 @@ function smallStacks(): GoalRow[] {
   );
 }
 
+const manyNetworksRow = (side: string, metric: string, unit: string, atMost: number): GoalRow => ({
+  work: `100,000 tasks in 10,000 services on 2,000 networks: ${metric}, ${side}`,
+  goal: { atMost },
+  bench: 'million',
+  scenario: exactly('networks, 10000 services of 10 on 500 workers: creation'),
+  side,
+  metric,
+  unit,
+  command:
+    'million -- --rows networks --services 10000 --replicas 10 --workers 500 --base eb607663',
+});
+
 function manyNetworks(): GoalRow[] {
-  const row = (side: string, metric: string, unit: string, atMost: number): GoalRow => ({
-    work: `100,000 tasks in 10,000 services on 2,000 networks: ${metric}, ${side}`,
-    goal: { atMost },
-    bench: 'million',
-    scenario: exactly('networks, 10000 services of 10 on 500 workers: creation'),
-    side,
-    metric,
-    unit,
-    command:
-      'million -- --rows networks --services 10000 --replicas 10 --workers 500 --base eb607663',
-  });
   return [
-    row('skein / base', 'time', 'x', 1 / 3),
-    row('skein', 'sent to workers', 'MB', 1000),
-    row('skein', 'peak memory', 'MiB', 2048),
+    manyNetworksRow('skein / base', 'time', 'x', 1 / 3),
+    manyNetworksRow('skein', 'sent to workers', 'MB', 1000),
+    manyNetworksRow('skein', 'peak memory', 'MiB', 2048),
   ];
 }
 

@@ -36,6 +36,8 @@ const SLOW_COPY = `#!/bin/sh
 for to; do :; done
 touch "$to/half" /run/copying; while [ -e /run/copying ]; do sleep 0.1; done`;
 
+const seconds = (ms: number): string => `${(ms / 1000).toFixed(1)} s`;
+
 const skip = whyNoLaptop() ?? (!hasCompose() && NO_COMPOSE);
 
 test('a site moves from Compose to Skein', { skip, timeout: 1_200_000 }, async (t) => {
@@ -135,7 +137,6 @@ test('a site moves from Compose to Skein', { skip, timeout: 1_200_000 }, async (
 
   await t.test('[MOVE1] [MOVE12] the deploy loses no visit, and keeps the image', async () => {
     const gapMs = await visitors.gapOf(() => skein(...DEPLOY, '--yes'));
-    const seconds = (ms: number): string => `${(ms / 1000).toFixed(1)} s`;
     t.diagnostic(`the gap was ${seconds(gapMs)}; of "down" and "up", ${seconds(composeGapMs)}`);
     await assertMoved();
     const others = 'cd /var/lib/docker/volumes/blog_dir-uploads/_data; ls -A | grep -v visit-';

@@ -11,7 +11,7 @@ import { stepsIn } from './guides/pages.ts';
 import { imagesDirectory } from './images.ts';
 import { LabNetwork } from './lab-network.ts';
 import { bootLaptop, type Laptop } from './laptop.ts';
-import { TestRegistry } from './registry.ts';
+import type { TestRegistry } from './registry.ts';
 import type { SshHost } from './ssh-hosts.ts';
 import type { Undo } from './undo.ts';
 import { until } from './until.ts';

@@ -137,7 +137,7 @@ function capture(): void {
 
 await type('cat compose.yaml', body);
 capture();
-using _camera = setInterval(capture, FRAME_MS);
+using camera = setInterval(capture, FRAME_MS);
 await sleep(READ_MS);
 await type('skein deploy', body);
 
@@ -162,6 +162,7 @@ title = { text: `${victim.name} is down, and its tasks have moved`, color: 'good
 await watchTables(READ_MS);
 clearInterval(sender);
 await Promise.all(sent);
+clearInterval(camera);
 capture();
 
 const svg = drawSvg(frames, (elapsedMs() + READ_MS) / SPEED);

@@ -98,15 +98,18 @@ async function watch(
   { id: planId, signal }: Watched,
 ): Promise<void> {
   let [frames, run] = [opened, first];
+  async function showUntilResult(): Promise<void> {
+    for await (const frame of frames) {
+      // Each stream repeats the run from its start.
+      run = after(frame.type === 'started' ? first : run, frame);
+      show(run);
+      if (run.result !== undefined) return;
+    }
+    throw new Error('The manager has no result. It may have been restarted.');
+  }
   for (;;) {
     try {
-      for await (const frame of frames) {
-        // Each stream repeats the run from its start.
-        run = after(frame.type === 'started' ? first : run, frame);
-        show(run);
-        if (run.result !== undefined) return;
-      }
-      throw new Error('The manager has no result. It may have been restarted.');
+      return await showUntilResult();
     } catch (error) {
       if (signal?.aborted === true) return;
       const id = run.started?.id ?? planId;

@@ -113,6 +113,9 @@ manifest=$(cat)
 sync -f "$to"`;
 }
 
+const docker = (command: string, names: readonly string[]): readonly string[] =>
+  names.length === 0 ? [] : [`docker ${command} -- ${words(names)}`];
+
 /** @param root Docker's data directory */
 export function hostAt(shell: Shell, stack: string, root: string, manifests?: Manifests): Host {
   // The script of a client that was killed keeps running, so the next one waits for it. Its output has no reader.
@@ -120,8 +123,6 @@ export function hostAt(shell: Shell, stack: string, root: string, manifests?: Ma
     const lock = `exec 9<${shellQuote(root)} >/dev/null; flock 9`;
     if (lines.length > 0) await shell(action, [lock, ...lines].join('\n'), manifests?.get(volume));
   };
-  const docker = (command: string, names: readonly string[]): readonly string[] =>
-    names.length === 0 ? [] : [`docker ${command} -- ${words(names)}`];
   return {
     async containers() {
       const filter = `label=${COMPOSE_LABELS.project}=${stack}`;

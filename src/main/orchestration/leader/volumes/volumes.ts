@@ -114,16 +114,19 @@ export class Volumes implements Controller {
         this.#tentative.set(value.name, ids.add(id));
         enqueue(TENTATIVE + id);
       } else if (ids.delete(id) && ids.size === 0) this.#tentative.delete(value.name);
-      if (change.action === 'create' && this.#grouped.size > 0) {
-        for (const each of this.#leading.store.view((view) => possibleUsersOf(view, value)))
-          if (this.#grouped.has(each.id)) enqueue(each.id);
-      }
+      if (change.action === 'create') this.#enqueueGroupedUsers(value, enqueue);
     }
     if (volumePolicies.of(change) === undefined) return;
     for (const id of this.#services.keys()) {
       this.#services.set(id, undefined);
       enqueue(id);
     }
+  }
+
+  #enqueueGroupedUsers(record: VolumeRecord, enqueue: Enqueue): void {
+    if (this.#grouped.size === 0) return;
+    for (const { id } of this.#leading.store.view((view) => possibleUsersOf(view, record)))
+      if (this.#grouped.has(id)) enqueue(id);
   }
 
   *reconcile(key: string): Reconciliation {

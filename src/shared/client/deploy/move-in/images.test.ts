@@ -23,6 +23,8 @@ type Case = {
   readonly earlier?: string;
 };
 
+const lookUp = async () => ({ digest: NEW, platforms: [] });
+
 /** Compose runs `postgres`, whose tag has moved since. */
 async function imageFor(given: Case): Promise<string> {
   const { db, which, service = 'db', digest = OLD, hasData = true, isOneOff, earlier } = given;
@@ -43,7 +45,6 @@ async function imageFor(given: Case): Promise<string> {
       ListNodes: async () => ({ nodes: [] }),
     },
   } as unknown as Cluster;
-  const lookUp = async () => ({ digest: NEW, platforms: [] });
   const findEngine = async () => ({ isThere: true, description: '', lookUp });
   const options = { which, warn: assert.fail, findEngine, environment: {} };
   const project = await readOldProject(cluster, 'shop');
