@@ -15,10 +15,6 @@ updates:
       development:
         dependency-type: development
         update-types: [minor, patch]
-    ignore:
-      # Version 9 takes about ten times as long as version 4 to load, which every command would pay.
-      - dependency-name: string-width
-        update-types: ['version-update:semver-major']
 
   - package-ecosystem: github-actions
     directory: /

@@ -9,6 +9,8 @@ type Library = {
   readonly entry: string;
   /** For a module that exports a function, which its package imports at once and seldom calls. */
   readonly calledBy?: { readonly importer: RegExp; readonly as: string };
+  /** Only a stand-in loads it. Other packages import an older version under the same name, and keep that. */
+  readonly isLoadedByStandIn?: true;
 };
 
 /** By the names of their scripts. */
@@ -26,6 +28,7 @@ export const LIBRARIES: Readonly<Record<string, Library>> = {
   prometheus: { entry: '@prometheus-io/client' },
   'proto-loader': { entry: '@grpc/proto-loader' },
   protobufjs: { entry: 'protobufjs' },
+  'string-width': { entry: 'string-width', isLoadedByStandIn: true },
   'tar-stream': { entry: 'tar-stream' },
   ws: { entry: 'ws' },
   yaml: { entry: 'yaml' },
@@ -39,8 +42,8 @@ export const LIBRARIES: Readonly<Record<string, Library>> = {
 export const libraries = (inlined: readonly string[] = []): Plugin => ({
   name: 'libraries',
   setup(steps) {
-    for (const [name, { entry, calledBy }] of Object.entries(LIBRARIES)) {
-      if (inlined.includes(name)) continue;
+    for (const [name, { entry, calledBy, isLoadedByStandIn }] of Object.entries(LIBRARIES)) {
+      if (isLoadedByStandIn || inlined.includes(name)) continue;
       const filter = new RegExp(`^${(calledBy?.as ?? entry).replaceAll('.', '\\.')}$`);
       steps.onResolve({ filter }, ({ kind, importer }) =>
         kind === 'entry-point' || calledBy?.importer.test(importer) === false

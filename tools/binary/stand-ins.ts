@@ -24,6 +24,12 @@ const STAND_INS: readonly { readonly import: RegExp; readonly of: RegExp; readon
         }
       } };`,
     },
+    {
+      // It requires a library on first use, which is a script of the same name.
+      import: /^node:module$/,
+      of: /\/present\/text-width\.ts$/,
+      is: 'exports.createRequire = () => carrier.load;',
+    },
     // Both look for their add-on in folders.
     { import: /^node-gyp-build-optional-packages$/, of: /\/lmdb\//, is: addon('lmdb.node') },
     {

@@ -1,9 +1,19 @@
 /** Text measured in terminal columns: East Asian characters and emoji take two, combining marks none. */
-import stringWidth from 'string-width';
+import { createRequire } from 'node:module';
+import type stringWidth from 'string-width';
 
 const isAscii = (text: string): boolean => !/[^ -~]/.test(text);
 
-export const widthOf = (text: string): number => (isAscii(text) ? text.length : stringWidth(text));
+/** The library's Unicode patterns are slow to load, and most commands print only ASCII. */
+function loadLibrary(): { readonly default: typeof stringWidth } {
+  const require = createRequire(import.meta.url);
+  return require('string-width');
+}
+
+let library: ReturnType<typeof loadLibrary> | undefined;
+
+export const widthOf = (text: string): number =>
+  isAscii(text) ? text.length : (library ??= loadLibrary()).default(text);
 
 export const padded = (text: string, width: number): string =>
   text + ' '.repeat(Math.max(0, width - widthOf(text)));
