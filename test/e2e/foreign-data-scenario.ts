@@ -105,7 +105,12 @@ function tryDeploy(
     `DOCKER_HOST=unix://${isOnNode ? engine.socketPath : join(lab.folder(name), 'none.sock')}`,
     ...(isOnNode ? lab.worker().namespace.prefix : []),
     ...skeinCommand(),
-    ...['stack', 'deploy', '-c', fileOf(name, project), ...flags, name],
+    'stack',
+    'deploy',
+    '-c',
+    fileOf(name, project),
+    ...flags,
+    name,
   );
 }
 
@@ -157,6 +162,11 @@ const boundTo = (device: string): Project => ({
   volumes: { data: { driver_opts: { type: 'none', o: 'bind', device } } },
 });
 
+const keysWithMode = (mode: string) => ({
+  restart: 'always',
+  environment: { MODE: mode, SAME: '1' },
+});
+
 /** Deletes the data of a stopped service, and follows the advice of its next task. */
 async function vanishes(
   name: string,
@@ -195,12 +205,8 @@ export function describeForeignData(useLab: UseLab): void {
 
     test('[MOVE3] [MOVE6] [MOVE11] [MOVE15] one deploy stops a project, copies its data and frees its subnet', async () => {
       const networks = { default: { ipam: { config: [{ subnet: '172.29.4.0/24' }] } } };
-      const keys = (mode: string) => ({
-        restart: 'always',
-        environment: { MODE: mode, SAME: '1' },
-      });
       const mounts = ['data:/data', "./it's $$(up):/up", '/unnamed'];
-      await composeUp('move', { ...NAMED, mounts, networks, keys: keys('old') });
+      await composeUp('move', { ...NAMED, mounts, networks, keys: keysWithMode('old') });
       await engine.inside(
         'move-db-1',
         'sh',
@@ -212,7 +218,7 @@ export function describeForeignData(useLab: UseLab): void {
         mounts: ['data:/data', 'up:/up', 'named:/unnamed'],
         volumes: { data: {}, up: {}, named: {} },
         networks,
-        keys: keys('new'),
+        keys: keysWithMode('new'),
       };
       const reader = ['--name=reader', '--network=none', `-v=${lab.folder('move')}:/all:ro`];
       await engine.docker('run', '-d', ...reader, 'busybox', 'sleep', '999');

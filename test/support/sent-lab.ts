@@ -187,9 +187,8 @@ function checkout(lab: Lab, directory: string) {
         const { desired, describe } = await preparedStack(
           cluster,
           await read(terminal),
-          FLAGS,
+          { ...FLAGS, known: old },
           terminal,
-          old,
         );
         const plan = await planDeploy(cluster, desired, {});
         meanwhile?.();

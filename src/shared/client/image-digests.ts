@@ -80,7 +80,7 @@ function pinOf({ spec, stored }: Candidate): ServiceSpec | undefined {
 
 /** The services of a stack, pinned. */
 export async function withDigests(
-  control: Control,
+  control: Pick<Control, 'ListServices' | 'ListNodes'>,
   specs: readonly ServiceSpec[],
   options: ResolveOptions,
 ): Promise<readonly ServiceSpec[]> {
@@ -127,7 +127,7 @@ export function whyNotInRegistry(
 }
 
 class Resolver {
-  readonly #control: Control;
+  readonly #control: Pick<Control, 'ListNodes'>;
   readonly #options: ResolveOptions;
   /** By tag: services that share an image share one request and one warning. */
   readonly #manifests = new Map<string, Promise<Manifest | string>>();
@@ -137,7 +137,7 @@ class Resolver {
   /** The registries for which the cluster has a login; undefined if the manager cannot resolve tags for this caller. */
   #clusterLogins: Promise<readonly string[] | undefined> | undefined;
 
-  constructor(control: Control, options: ResolveOptions) {
+  constructor(control: Pick<Control, 'ListNodes'>, options: ResolveOptions) {
     this.#control = control;
     this.#options = options;
   }

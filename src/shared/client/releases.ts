@@ -5,7 +5,7 @@ import type { Cluster } from './cluster.ts';
 
 /** The newest first. Empty if the leader is a Docker Engine. */
 export const listReleases = async (
-  { releases }: Pick<Cluster, 'releases'>,
+  { releases }: { readonly releases: Pick<Cluster['releases'], 'ListReleases'> },
   stack: string,
 ): Promise<readonly Release[]> =>
   (await unless(Code.UNIMPLEMENTED, releases.ListReleases({ stack })))?.releases ?? [];

@@ -27,10 +27,10 @@ export function onlyProcesses(nodes: readonly Node[]): boolean {
 
 export const hasDockerRuntime = (node: Node): boolean => runtimeOf(node) === 'docker';
 
-export const hasDockerNode = async (control: Control): Promise<boolean> =>
+export const hasDockerNode = async (control: Pick<Control, 'ListNodes'>): Promise<boolean> =>
   (await control.ListNodes({})).nodes.some(hasDockerRuntime);
 
-export const hasOnlyProcesses = async (control: Control): Promise<boolean> =>
+export const hasOnlyProcesses = async (control: Pick<Control, 'ListNodes'>): Promise<boolean> =>
   onlyProcesses((await control.ListNodes({})).nodes);
 
 /** For a service without a command, where all nodes run plain processes. */

@@ -1,7 +1,6 @@
 /** Cuts a move at every step, on a simulated host, with the leader's real refusals and the real plan. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Cluster } from '../../../shared/client/cluster.ts';
 import { specFacts } from '../../../shared/client/consequences/facts.ts';
 import { planMoveIn } from '../../../shared/client/deploy/move-in/plan.ts';
 import { readOldProject } from '../../../shared/client/deploy/move-in/project.ts';
@@ -11,6 +10,7 @@ import { unfinishedMarkerOf } from '../../../shared/model/data/compose-copies.ts
 import { declaredSpecData } from '../../../shared/model/data/data.ts';
 import { readStack } from '../../../shared/stack/in-memory.ts';
 import { PlannedChange } from '../../../shared/wire/gen/consequences.ts';
+import { ListServicesResponse } from '../../../shared/wire/gen/control.ts';
 import { Node, Service } from '../../../shared/wire/gen/objects.ts';
 import { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import { NodeStatusState } from '../../../shared/wire/gen/types.ts';
@@ -145,7 +145,7 @@ class World {
     );
     const GetComposeProject = async () =>
       lab.store.view((view) => composeProject(view, inventory, 's'));
-    const cluster = { consequences: { GetComposeProject } } as unknown as Cluster;
+    const cluster = { consequences: { GetComposeProject } };
     const { found, moveIn } = planMoveIn({
       found: refusals,
       steps: refusals.flatMap(({ step, text }) => (step ? { ...step, refusal: text } : [])),
@@ -227,9 +227,10 @@ class World {
     const cluster = {
       clock: { nowMs: () => (nowMs += 20_000), sleep: async () => undefined },
       control: {
-        ListServices: async () => ({ services: this.services.map((spec) => ({ spec })) }),
+        ListServices: async () =>
+          ListServicesResponse.create({ services: this.services.map((spec) => ({ spec })) }),
       },
-    } as unknown as Cluster;
+    };
     const { signal } = new AbortController();
     const lock = { stack: 's', lockId: '', signal, confirm: async () => step() };
     const replan = async (): Promise<Plan> => {
@@ -320,10 +321,11 @@ test("[MOVE7] an unfinished copy is refused also when Compose's containers are g
   assert.ok(refused > 3);
 });
 
+const startOnce = (world: World, isFirst: boolean): void => {
+  if (isFirst && world.services.length === 0) world.start();
+};
+
 test("[MOVE8] no copy is used after Compose's containers have run again, during the move or after it", async () => {
-  const startOnce = (world: World, isFirst: boolean): void => {
-    if (isFirst && world.services.length === 0) world.start();
-  };
   let outdated = 0;
   for (const fault of [kill, startOnce]) {
     for await (const world of cutWorlds(fault)) {
@@ -343,10 +345,11 @@ test("[MOVE8] no copy is used after Compose's containers have run again, during 
   assert.ok(outdated > 0);
 });
 
+const failOnce = (_: World, isFirst: boolean): void => {
+  if (isFirst) throw new ClientError('failed', 'No space left on device');
+};
+
 test('[MOVE9] a failure at any step restores the project, unless a service exists', async () => {
-  const failOnce = (_: World, isFirst: boolean): void => {
-    if (isFirst) throw new ClientError('failed', 'No space left on device');
-  };
   for await (const world of cutWorlds(failOnce)) {
     const states = world.containers.map(({ isRunning, restart }) => `${isRunning} ${restart}`);
     if (world.services.length === 0) {
@@ -427,26 +430,27 @@ test('[MOVE13] [MOVE14] whatever the files say, a move gives a service its data 
       ['db', 'renamed'].map((key) => ({ image, isRunning, key })),
     ),
   );
+  const pairs = ['rows:/data', '/p/data:/data', ':/data'].flatMap((old) =>
+    mounts.map((mount) => ({ old, mount })),
+  );
   let moves = 0;
-  for (const old of ['rows:/data', '/p/data:/data', ':/data']) {
-    for (const mount of mounts) {
-      for (const { image, isRunning, key } of variants) {
-        // A service with another name and no common path is another service.
-        if (key === 'renamed' && !mount.endsWith(':/data')) continue;
-        const world = worldWith([old], { [key]: { image, volumes: [mount] } }, { isRunning });
-        const { refused, specs, moveIn } = await world.plan(true);
-        const [use = assert.fail()] = specs.flatMap(declaredSpecData);
-        const hasData =
-          use.key === reportedMount(old).key ||
-          `${old} ${mount}` === '/p/data:/data /p/data/sub:/data/sub' ||
-          moveIn?.copies.some(({ volume }) => volume === use.key) === true;
-        // The stored volume "rows" may be a copy that was made by hand.
-        const isByHand = mount === 'rows:/data';
-        const isHarmless = (hasData || isByHand) && image === 'pg:15';
-        const title = JSON.stringify({ old, mount, image, isRunning, key, refused });
-        assert.equal(refused === '', isHarmless, title);
-        if (isHarmless) moves += 1;
-      }
+  for (const { old, mount } of pairs) {
+    for (const { image, isRunning, key } of variants) {
+      // A service with another name and no common path is another service.
+      if (key === 'renamed' && !mount.endsWith(':/data')) continue;
+      const world = worldWith([old], { [key]: { image, volumes: [mount] } }, { isRunning });
+      const { refused, specs, moveIn } = await world.plan(true);
+      const [use = assert.fail()] = specs.flatMap(declaredSpecData);
+      const hasData =
+        use.key === reportedMount(old).key ||
+        `${old} ${mount}` === '/p/data:/data /p/data/sub:/data/sub' ||
+        moveIn?.copies.some(({ volume }) => volume === use.key) === true;
+      // The stored volume "rows" may be a copy that was made by hand.
+      const isByHand = mount === 'rows:/data';
+      const isHarmless = (hasData || isByHand) && image === 'pg:15';
+      const title = JSON.stringify({ old, mount, image, isRunning, key, refused });
+      assert.equal(refused === '', isHarmless, title);
+      if (isHarmless) moves += 1;
     }
   }
   assert.ok(moves > 20);
@@ -485,14 +489,21 @@ test('[MOVE13] [MOVE14] dropped mounts and services, built images and images wit
     assert.equal((await world.plan(true)).refused, '', `case ${at}`);
 });
 
+const refusalOfReplicas = async (old: string, services: object): Promise<string> => {
+  const world = worldWith([old], services);
+  world.containers.push({ ...world.containers[0]!, id: 'db2', service: 'db' });
+  return (await world.plan(true)).refused;
+};
+
 test('[MOVE3] replicas get one refusal, and no command that merges their volumes', async () => {
-  const refusedWith = async (old: string, services: object): Promise<string> => {
-    const world = worldWith([old], services);
-    world.containers.push({ ...world.containers[0]!, id: 'db2', service: 'db' });
-    return (await world.plan(true)).refused;
-  };
-  assert.match(await refusedWith(':/data', dbWith(['dir:/data'])), /^cannot fill volume s_dir.*$/);
-  assert.match(await refusedWith('rows:/data', dbWith(['dir:/data'])), /^.*docker rm db db2$/);
+  assert.match(
+    await refusalOfReplicas(':/data', dbWith(['dir:/data'])),
+    /^cannot fill volume s_dir.*$/,
+  );
+  assert.match(
+    await refusalOfReplicas('rows:/data', dbWith(['dir:/data'])),
+    /^.*docker rm db db2$/,
+  );
 });
 
 test('[MOVE11] the plan shows another image and a dropped volume, and no outage of a stopped project', async () => {

@@ -1,5 +1,5 @@
 /** Runs a deploy that takes the place of a Compose project, and says what is left after its end (MOVE9). */
-import type { Cluster } from '../../../shared/client/cluster.ts';
+import type { Clock, Control } from '../../../shared/client/cluster.ts';
 import { requireAccepted } from '../../../shared/client/deploy/apply/apply.ts';
 import type { StackLock } from '../../../shared/client/deploy/apply/lock.ts';
 import { resuming } from '../../../shared/client/deploy/apply/resume.ts';
@@ -15,7 +15,7 @@ import type { Host } from './host.ts';
 export type Move = { readonly moveIn: MoveIn; readonly host: Host };
 
 type Context = Move & {
-  readonly cluster: Pick<Cluster, 'clock' | 'control'>;
+  readonly cluster: { readonly clock: Clock; readonly control: Pick<Control, 'ListServices'> };
   readonly lock: StackLock;
   /** Plans as a client that cannot make a move. */
   readonly replan: () => Promise<Plan>;

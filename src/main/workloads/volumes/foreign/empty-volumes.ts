@@ -135,6 +135,13 @@ function isOutdated(compared: Compared, source: Source, volume: string): boolean
   );
 }
 
+/** A copy would miss their later writes. */
+function* otherWriters(compared: Compared, source: Source): Iterable<Refusal> {
+  const { use, users } = usersOf(compared, source);
+  for (const each of users)
+    if (each.isRunning && each !== source.container) yield writerRefusal(compared, each, use);
+}
+
 export function* emptyVolumes(compared: Compared): Iterable<Refusal> {
   const { before, after } = compared;
   for (const source of sourcesOf(compared)) {
@@ -150,10 +157,7 @@ export function* emptyVolumes(compared: Compared): Iterable<Refusal> {
       const step = copyStep(compared, source, use);
       const ways = waysOut(compared, source, volume);
       yield { ...refuse(`on an empty volume at ${target}: ${placeText(source)}. ${ways}`), step };
-      // The copy would miss their later writes.
-      const { use: copied, users } = usersOf(compared, source);
-      for (const each of step === undefined ? [] : users)
-        if (each.isRunning && each !== container) yield writerRefusal(compared, each, copied);
+      if (step !== undefined) yield* otherWriters(compared, source);
     } else if (volume !== undefined && isOutdated(compared, source, volume)) {
       const removal = use && homeOf(compared.facts, after, use) ? 'skein' : 'docker';
       yield refuse(

@@ -3,8 +3,9 @@ import { test } from 'node:test';
 import { containerOf, withContainer } from '../../../spec/edit.ts';
 import { readStack } from '../../../stack/in-memory.ts';
 import { ComposeProject } from '../../../wire/gen/consequences.ts';
+import { ListNodesResponse, ListServicesResponse } from '../../../wire/gen/control.ts';
 import { Service } from '../../../wire/gen/objects.ts';
-import type { Cluster } from '../../cluster.ts';
+import { ListReleasesResponse } from '../../../wire/gen/releases.ts';
 import type { Resolving } from '../../image-digests.ts';
 import { withStackDigests } from './images.ts';
 import { readOldProject } from './project.ts';
@@ -24,6 +25,7 @@ type Case = {
 };
 
 const lookUp = async () => ({ digest: NEW, platforms: [] });
+const findEngine = async () => ({ isThere: true, description: '', lookUp });
 
 /** Compose runs `postgres`, whose tag has moved since. */
 async function imageFor(given: Case): Promise<string> {
@@ -39,13 +41,14 @@ async function imageFor(given: Case): Promise<string> {
     consequences: {
       GetComposeProject: async () => ComposeProject.create({ containers: [{ container }] }),
     },
-    releases: { ListReleases: async () => ({ releases: [{ outcome: earlier }] }) },
-    control: {
-      ListServices: async () => ({ services: stored }),
-      ListNodes: async () => ({ nodes: [] }),
+    releases: {
+      ListReleases: async () => ListReleasesResponse.create({ releases: [{ outcome: earlier }] }),
     },
-  } as unknown as Cluster;
-  const findEngine = async () => ({ isThere: true, description: '', lookUp });
+    control: {
+      ListServices: async () => ListServicesResponse.create({ services: stored }),
+      ListNodes: async () => ListNodesResponse.create(),
+    },
+  };
   const options = { which, warn: assert.fail, findEngine, environment: {} };
   const project = await readOldProject(cluster, 'shop');
   const [spec = assert.fail()] = await withStackDigests(cluster, project, services, options);

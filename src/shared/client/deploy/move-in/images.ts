@@ -3,7 +3,7 @@ import { pullPolicyOf } from '../../../model/images/pull-policy.ts';
 import { containerOf, withContainer } from '../../../spec/edit.ts';
 import { canonicalImage, isImmutable, withTag } from '../../../spec/image-names.ts';
 import type { ServiceSpec } from '../../../wire/gen/specs.ts';
-import type { Cluster } from '../../cluster.ts';
+import type { Cluster, Control } from '../../cluster.ts';
 import { ClientError } from '../../errors.ts';
 import { type ResolveOptions, withDigests } from '../../image-digests.ts';
 import { listReleases } from '../../releases.ts';
@@ -12,8 +12,13 @@ import type { OldContainer, OldProject } from './project.ts';
 
 type Specs = readonly ServiceSpec[];
 
+type Clients = {
+  readonly control: Pick<Control, 'ListServices' | 'ListNodes'>;
+  readonly releases: Pick<Cluster['releases'], 'ListReleases'>;
+};
+
 /** For each spec, the container of Compose that it replaces, if both have the same tag. */
-async function predecessorsOf(cluster: Cluster, containers: OldProject, specs: Specs) {
+async function predecessorsOf(cluster: Clients, containers: OldProject, specs: Specs) {
   if (containers.length === 0) return [];
   const { services } = await cluster.control.ListServices({});
   const stored = new Map(services.map((each) => [nameOf(each), containerOf(each.spec).image]));
@@ -40,7 +45,7 @@ async function predecessorsOf(cluster: Cluster, containers: OldProject, specs: S
  * @throws ClientError if a registry's image would get the data of one that cannot be compared with it
  */
 export async function withStackDigests(
-  cluster: Cluster,
+  cluster: Clients,
   project: OldProject,
   specs: Specs,
   options: ResolveOptions,

@@ -19,7 +19,10 @@ export type OldContainer = ComposeDetails & {
 export type OldProject = readonly OldContainer[];
 
 /** Empty under an older leader, and for a token that may not deploy. */
-export async function readOldProject(cluster: Cluster, stack: string): Promise<OldProject> {
+export async function readOldProject(
+  cluster: { readonly consequences: Pick<Cluster['consequences'], 'GetComposeProject'> },
+  stack: string,
+): Promise<OldProject> {
   const project = await ifOffered(cluster.consequences.GetComposeProject({ stack }));
   return (project?.containers ?? []).flatMap(({ nodeId, hostname, container }) => {
     if (container?.compose === undefined || container.compose.isOneOff) return [];
