@@ -25,6 +25,7 @@ import { Code, RpcError } from '../../src/shared/rpc/errors.ts';
 import { containerOf } from '../../src/shared/spec/edit.ts';
 import { DOCKER_LABEL } from '../../src/shared/stack/labels.ts';
 import { Node } from '../../src/shared/wire/gen/objects.ts';
+import { ComposeDetails, ForeignMount } from '../../src/shared/wire/gen/volumes.ts';
 import { SentVolume } from '../../src/workers/tasks/executors/docker/sent/sent-volume.ts';
 
 export type Files = Readonly<Record<string, string>>;
@@ -152,6 +153,17 @@ const shellOf =
     return run('sh', ['-ec', `${docker}\n${script}`, data], { input, timeoutMs: 60_000 });
   };
 
+const webContainerWith = (mount: ForeignMount): OldContainer => ({
+  ...ComposeDetails.create(),
+  name: 'shop-web-1',
+  project: 'shop',
+  service: 'shop_web',
+  isRunning: false,
+  mounts: [mount],
+  nodeId: '',
+  hostname: '',
+});
+
 function checkout(lab: Lab, directory: string) {
   const file = join(directory, 'compose.yaml');
   fs.mkdirSync(directory, { recursive: true });
@@ -179,9 +191,8 @@ function checkout(lab: Lab, directory: string) {
     moveIn: (meanwhile?: () => void) =>
       release(lab, async (cluster, terminal) => {
         const [key, target] = [join(lab.root, 'server'), '/app'];
-        const mounts = [{ kind: 'directory', key, target }];
         const containers = [
-          { service: 'shop_web', image: '', digest: '', mounts } as unknown as OldContainer,
+          webContainerWith(ForeignMount.create({ kind: 'directory', key, target })),
         ];
         const old = { containers, shell: shellOf(lab), manifests: new Map<string, string>() };
         const { desired, describe } = await preparedStack(
