@@ -146,7 +146,8 @@ test('a site moves from Compose to Skein', { skip, timeout: 1_200_000 }, async (
       SERVER_DIRECTORY,
     );
     const tasks = await names('name=blog_');
-    await skein(...DEPLOY);
+    assert.match(await failure(...DEPLOY), /nothing was changed[^]*postgres:latest has moved/);
+    await skein(...DEPLOY, '--resolve-image', 'changed');
     assert.equal(await names('name=blog_'), tasks);
     assert.equal(await server.sh(others), 'video\n');
   });
