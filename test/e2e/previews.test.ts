@@ -32,7 +32,7 @@ const curl = (host: string, path = '', server = 1): string =>
 
 const addAlias = (reader: Reader, server: number): Promise<string> =>
   reader.type(
-    String.raw`printf 'Host ci${server}\nHostName 203.0.113.${server}\nIdentityFile ~/.ssh/ci-previews\n' >> ~/.ssh/config`,
+    String.raw`printf 'Host ci${server}\nHostName 203.0.113.${server}\nIdentityFile ~/.ssh/ci-previews\nIdentitiesOnly yes\n' >> ~/.ssh/config`,
   );
 
 /** Only the deploy has a checkout. */
@@ -104,7 +104,7 @@ async function guide(reader: Reader): Promise<void> {
 async function codingAgent(reader: Reader): Promise<void> {
   await reader.turnTo('docs/operate/access.md', 'Coding agents');
   await reader.type(
-    String.raw`printf 'Host %s\nHostName 203.0.113.1\nIdentityFile ~/.ssh/%s\n' agent-read{,} agent-try{,} >> ~/.ssh/config`,
+    String.raw`printf 'Host %s\nHostName 203.0.113.1\nIdentityFile ~/.ssh/%s\nIdentitiesOnly yes\n' agent-read{,} agent-try{,} >> ~/.ssh/config`,
   );
   await reader.run('stack ps', { prints: /^\{.*"shop_db\.1".*\}$/m });
   await reader.run('problems');
@@ -162,7 +162,7 @@ async function otherCommands(reader: Reader): Promise<void> {
 async function measure(reader: Reader, t: TestContext): Promise<void> {
   await reader.type(`ssh-keygen -q -t ed25519 -N '' -f ~/.ssh/ci-staging
     skein token create ci-staging --role deployer --stack shop-staging --ssh-key ~/.ssh/ci-staging.pub
-    printf 'Host staging\\nHostName 203.0.113.1\\nIdentityFile ~/.ssh/ci-staging\\n' >> ~/.ssh/config`);
+    printf 'Host staging\\nHostName 203.0.113.1\\nIdentityFile ~/.ssh/ci-staging\\nIdentitiesOnly yes\\n' >> ~/.ssh/config`);
   // With the same services, including the seed job.
   await reader.type(
     `sed 's/routes: .*/routes: !override [staging.example.com]/' preview.yaml > staging.yaml; ${COMMIT}`,
