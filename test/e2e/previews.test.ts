@@ -121,7 +121,7 @@ async function codingAgent(reader: Reader): Promise<void> {
       prints: /with token agent-/,
     });
   const remove = 'skein stack rm --volumes shop-pr-agent';
-  await reader.inline(remove, { env: tries, code: 2, prints: /shop-pr-agent_pgdata[^]*Add --yes/ });
+  await reader.inline(remove, { env: tries, code: 1, prints: /shop-pr-agent_pgdata[^]*Add --yes/ });
   await reader.type(`${remove} --yes`, { env: tries });
 }
 
