@@ -49,7 +49,7 @@ export class Handover {
 
   async run(onStep: (text: string) => void): Promise<void> {
     const { copies, networks } = this.#plan;
-    const { replaced } = await this.#read();
+    const replaced = await this.#read();
     // The user has agreed to stop only those that the plan names.
     const named = this.#plan.replaced.flatMap(({ id, isRunning }) => (isRunning ? id : []));
     if (replaced.some(({ id, isRunning }) => isRunning && !named.includes(id))) throw changed();
@@ -59,14 +59,15 @@ export class Handover {
     if (this.#before.some(({ isRunning }) => isRunning))
       onStep("Stopping Docker Compose's containers");
     await this.#host.stop(groups.map((group) => group.map(({ id }) => id)));
-    const stopped = await this.#readStopped();
+    const starts = await this.#readStarts();
+    const lastStartMs = copies.length > 0 ? await this.#host.lastStartMs() : 0;
     for (const copy of copies) {
       await this.#confirm();
       onStep(`Copying the data of volume ${copy.volume}`);
-      await this.#host.copy(copy, stopped.lastStartMs);
+      await this.#host.copy(copy, lastStartMs);
       this.#made.push(copy.volume);
     }
-    if (copies.length > 0 && (await this.#readStopped()).starts !== stopped.starts) throw changed();
+    if (copies.length > 0 && (await this.#readStarts()) !== starts) throw changed();
     await this.#confirm();
     const networkIds = networks.map(({ id }) => id);
     await this.#host.finish(this.#made, networkIds);
@@ -83,19 +84,20 @@ export class Handover {
     }
   }
 
-  async #read() {
+  async #read(): Promise<readonly HostContainer[]> {
     const all = await this.#host.containers();
     const ids = new Set(this.#plan.replaced.map(({ id }) => id));
     const known = ids.union(new Set(this.#plan.left.map(({ id }) => id)));
     const replaced = all.filter(({ id }) => ids.has(id));
     if (replaced.length < ids.size || all.some(({ id }) => !known.has(id))) throw changed();
-    return { all, replaced };
+    return replaced;
   }
 
-  async #readStopped() {
-    const { all, replaced } = await this.#read();
+  /** @throws ClientError unless all are stopped */
+  async #readStarts(): Promise<string> {
+    const replaced = await this.#read();
     if (replaced.some(({ isRunning }) => isRunning)) throw changed();
     const starts = replaced.map(({ id, startedMs }) => `${id} ${startedMs}`).toSorted();
-    return { starts: starts.join(), lastStartMs: Math.max(...all.map((each) => each.startedMs)) };
+    return starts.join();
   }
 }

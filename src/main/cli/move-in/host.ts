@@ -30,6 +30,8 @@ export type Manifests = Map<string, string>;
 export type Host = {
   /** The project's, without those of `docker compose run`. */
   readonly containers: () => Promise<readonly HostContainer[]>;
+  /** Of the stopped containers of all projects, with those of `docker compose run`. The leader counts each that has the data (MOVE8). */
+  readonly lastStartMs: () => Promise<number>;
   /** Turns off their restart policies, and then stops one group after the other. */
   readonly stop: (groups: readonly (readonly string[])[]) => Promise<void>;
   /** Leaves the volume marked as unfinished. It replaces only a volume with that mark. */
@@ -130,6 +132,13 @@ export function hostAt(shell: Shell, stack: string, root: string, manifests?: Ma
 [ -z "$ids" ] || docker container inspect --format ${shellQuote(STATE_FORMAT)} $ids`;
       const output = await shell("list Docker Compose's containers", script);
       return valuesOf(output, 'container').flatMap(containerIn);
+    },
+    async lastStartMs() {
+      // A container that disappears meanwhile is no failure.
+      const script = `ids=$(docker ps --all --quiet --filter label=${COMPOSE_LABELS.project})
+docker container inspect --format '{{if not .State.Running}}start={{.State.StartedAt}}{{end}}' $ids 2>/dev/null || true`;
+      const output = await shell("list Docker Compose's containers", script);
+      return Math.max(0, ...valuesOf(output, 'start').map(startedMsOf));
     },
     stop: (groups) =>
       change("stop Docker Compose's containers", [

@@ -8,13 +8,18 @@ import { encodeSpec, type Plan } from '../../../shared/client/deploy/steps.ts';
 import { ClientError } from '../../../shared/client/errors.ts';
 import { unfinishedMarkerOf } from '../../../shared/model/data/compose-copies.ts';
 import { declaredSpecData } from '../../../shared/model/data/data.ts';
+import { timestampOf } from '../../../shared/model/time.ts';
 import { readStack } from '../../../shared/stack/in-memory.ts';
 import { PlannedChange } from '../../../shared/wire/gen/consequences.ts';
 import { ListServicesResponse } from '../../../shared/wire/gen/control.ts';
 import { Node, Service } from '../../../shared/wire/gen/objects.ts';
 import { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import { NodeStatusState } from '../../../shared/wire/gen/types.ts';
-import { ForeignContainer, type ForeignMount } from '../../../shared/wire/gen/volumes.ts';
+import {
+  ForeignContainer,
+  type ForeignMount,
+  NamedVolume,
+} from '../../../shared/wire/gen/volumes.ts';
 import { LeaderLab } from '../../orchestration/leader/testing/lab.ts';
 import { composeProject } from '../../workloads/volumes/foreign/project.ts';
 import { composeRefusals } from '../../workloads/volumes/foreign/refusals.ts';
@@ -53,6 +58,7 @@ type Container = {
   readonly service?: string;
   readonly image?: string;
   readonly imageVolumes?: readonly string[];
+  readonly isOneOff?: boolean;
   isRunning: boolean;
   restart: string;
   startedMs: number;
@@ -81,6 +87,7 @@ class World {
     container('mail'),
   ];
   readonly volumes = new Map([['s_rows', { files: [] as number[], startedMs: 0 }]]);
+  readonly records: NamedVolume[] = [];
   readonly services: ServiceSpec[] = [];
   readonly directory: number[] = [];
   readonly stopped: string[] = [];
@@ -116,10 +123,10 @@ class World {
   async plan(isAllowed: boolean) {
     const reported = this.containers.map(
       ({ id, project, mounts, isRunning, startedMs, ...more }) => {
-        const { service = id, image = id, imageVolumes = [] } = more;
+        const { service = id, image = id, imageVolumes = [], isOneOff = false } = more;
         const ports = id === 'proxy' && isRunning ? [{ port: 80, protocol: 'tcp' }] : [];
         const networks = [{ id: 'net', name: 's_default', subnets: this.subnets }];
-        const compose = { id, image, imageVolumes, startedMs, ports, networks };
+        const compose = { id, image, imageVolumes, isOneOff, startedMs, ports, networks };
         return ForeignContainer.create({
           name: id,
           service,
@@ -139,7 +146,8 @@ class World {
     };
     const inventory = { holders, containers: new Map([['a', reported]]) };
     const specs = this.desired.services.filter((spec) => !this.services.includes(spec));
-    const facts = specFacts(this.services.map((spec) => Service.create({ spec })));
+    const stored = this.services.map((spec) => Service.create({ spec }));
+    const facts = { ...specFacts(stored), volumes: () => this.records };
     const refusals = lab.store.view((view) =>
       composeRefusals(view, inventory, facts, PlannedChange.create({ specs })),
     );
@@ -171,8 +179,14 @@ class World {
     return {
       containers: async () => {
         step();
-        const own = this.containers.filter(({ project }) => project === 's');
+        const own = this.containers.filter(
+          ({ project, isOneOff }) => project === 's' && isOneOff !== true,
+        );
         return own.map((each) => ({ ...each, service: each.id }));
+      },
+      lastStartMs: async () => {
+        step();
+        return Math.max(...this.containers.map((each) => (each.isRunning ? 0 : each.startedMs)));
       },
       stop: async (groups) => {
         for (const id of groups.flat()) act(() => (this.get(id)!.restart = 'no'));
@@ -345,6 +359,47 @@ test("[MOVE8] no copy is used after Compose's containers have run again, during 
   assert.ok(outdated > 0);
 });
 
+test('[MOVE8] a container that has ended before the move does not outdate its copy, but a later run does', async () => {
+  const kinds = [{ service: 'web', isOneOff: true }, { isOneOff: true }, { project: 'tools' }];
+  for (const kind of kinds) {
+    for (const mount of [UPLOADS, reportedMount('rows:/rows'), reportedMount(':/up')]) {
+      const world = new World();
+      const ended = container('run', { ...kind, mounts: [mount], isRunning: false, startedMs: 5 });
+      world.containers.push(ended);
+      assert.equal(await world.deploy(true), '');
+      world.services.length = 0;
+      ended.startedMs = 6;
+      assert.equal((await world.plan(true)).refused.includes('earlier copy'), mount === UPLOADS);
+    }
+  }
+});
+
+test("[MOVE19] a volume of an earlier deploy does not replace Compose's data, but its successor does", async () => {
+  // The record is from second 2. A volume that was filled by hand has none before its first task.
+  const histories = [[], ['a'], ['b'], ['b', 'a']];
+  const states = [
+    { isRunning: true, startedMs: 1000 },
+    { isRunning: false, startedMs: 1000 },
+    { isRunning: false, startedMs: 3000 },
+  ];
+  for (const old of ['/p/data:/data', ':/data', 'dir:/data']) {
+    for (const [homes, state] of histories.flatMap((h) => states.map((s) => [h, s] as const))) {
+      const world = worldWith([old], dbWith(['dir:/data']), state);
+      world.volumes.set('s_dir', { files: [], startedMs: 0 });
+      const [home, ...formerHomes] = homes.map((nodeId) => ({ nodeId }));
+      const record = { home, formerHomes, since: timestampOf(2000) };
+      const nodeIds = homes.slice(0, 1);
+      if (home) world.records.push(NamedVolume.create({ name: 's_dir', nodeIds, record }));
+      const isSame = old === 'dir:/data' && home?.nodeId === 'a';
+      const isSuccessor = homes.includes('a') && !state.isRunning && state.startedMs < 2000;
+      const { refused } = await world.plan(true);
+      const isFine = home === undefined || isSame || isSuccessor;
+      const title = JSON.stringify({ old, homes, state, refused });
+      assert.match(refused, isFine ? /^$/ : /earlier deploy.*"skein volume rm s_dir"/, title);
+    }
+  }
+});
+
 const failOnce = (_: World, isFirst: boolean): void => {
   if (isFirst) throw new ClientError('failed', 'No space left on device');
 };
@@ -360,23 +415,25 @@ test('[MOVE9] a failure at any step restores the project, unless a service exist
   }
 });
 
-test('[MOVE9] Ctrl-C at any step before the first service restores the project', async () => {
-  const others = process.rawListeners('SIGINT');
-  const own = () => process.rawListeners('SIGINT').filter((each) => !others.includes(each));
-  const early = new Set<World>();
-  const interrupt = (world: World, isFirst: boolean): void => {
-    if (!isFirst || world.services.length > 0) return;
-    early.add(world);
-    for (const listener of own()) listener('SIGINT');
-  };
-  for await (const world of cutWorlds(interrupt)) {
-    assert.deepEqual(own(), []);
-    if (!early.has(world)) continue;
-    assert.deepEqual([world.services, [...world.volumes.keys()]], [[], ['s_rows']]);
-    assert.ok(world.containers.every((each) => each.isRunning && each.restart === 'always'));
-  }
-  assert.ok(early.size > 10);
-});
+for (const signal of ['SIGINT', 'SIGTERM'] as const) {
+  test(`[MOVE9] ${signal} at any step before the first service restores the project`, async () => {
+    const others = process.rawListeners(signal);
+    const own = () => process.rawListeners(signal).filter((each) => !others.includes(each));
+    const early = new Set<World>();
+    const interrupt = (world: World, isFirst: boolean): void => {
+      if (!isFirst || world.services.length > 0) return;
+      early.add(world);
+      for (const listener of own()) listener(signal);
+    };
+    for await (const world of cutWorlds(interrupt)) {
+      assert.deepEqual(own(), []);
+      if (!early.has(world)) continue;
+      assert.deepEqual([world.services, [...world.volumes.keys()]], [[], ['s_rows']]);
+      assert.ok(world.containers.every((each) => each.isRunning && each.restart === 'always'));
+    }
+    assert.ok(early.size > 10);
+  });
+}
 
 test('[MOVE10] another holder of a port or of the subnet, and too little space, are refused', async () => {
   const { moveIn = assert.fail(), specs } = await new World().plan(true);

@@ -23,6 +23,8 @@ type Context = Move & {
 
 const REPORT_WAIT_MS = 30_000;
 const POLL_MS = 100;
+/** A CI job that is cancelled gets the second. */
+const INTERRUPTS = ['SIGINT', 'SIGTERM'] as const;
 
 /** The leader places a task by the node's report, which must have the copies by then. */
 async function awaitAccepted({ cluster, lock, replan }: Context): Promise<void> {
@@ -77,7 +79,7 @@ export async function deployAround(
   let isHandedOver = false;
   try {
     await deploy(async () => {
-      process.once('SIGINT', onInterrupt);
+      for (const name of INTERRUPTS) process.once(name, onInterrupt);
       try {
         await handover.run(note);
         await awaitAccepted(context);
@@ -87,7 +89,7 @@ export async function deployAround(
         // It is no failure of a release, whose closing lines would call the application down.
         throw asCommandError(interrupt.signal.reason ?? error) ?? error;
       } finally {
-        process.off('SIGINT', onInterrupt);
+        for (const name of INTERRUPTS) process.off(name, onInterrupt);
       }
       isHandedOver = true;
     });

@@ -1,4 +1,4 @@
-/** Refuses a volume that lacks the data of Docker Compose: an empty one, or a copy that is unfinished or outdated (FOR5, MOVE7, MOVE8). */
+/** Refuses a volume that lacks the data of Docker Compose: an empty one, a copy that is unfinished or outdated, or one of an earlier deploy (FOR5, MOVE7, MOVE8, MOVE19). */
 import { homeOf } from '../../../../shared/client/consequences/facts.ts';
 import { shellQuote } from '../../../../shared/kit/shell-quote.ts';
 import { unfinishedMarkerOf } from '../../../../shared/model/data/compose-copies.ts';
@@ -6,6 +6,7 @@ import type { DataUse } from '../../../../shared/model/data/data.ts';
 import { constraintTest } from '../../../../shared/model/placement/constraints.ts';
 import { scopedName } from '../../../../shared/model/stack-names.ts';
 import { cleanPath, mountsOf } from '../../../../shared/model/tasks/docker-socket.ts';
+import { millisOf } from '../../../../shared/model/time.ts';
 import { printable } from '../../../../shared/restic/output.ts';
 import {
   isOfSameProject,
@@ -19,9 +20,9 @@ import type { VolumeInventory } from '../inventory.ts';
 import { type Compared, type Refusal, refusal, stopStep, writerRefusal } from './compared.ts';
 import type { PlacedContainer } from './writers.ts';
 
-/** A directory or an anonymous volume of a container. */
+/** A directory or a volume of a container. */
 type Source = ForeignMount & {
-  readonly kind: 'directory' | 'anonymous';
+  readonly kind: 'directory' | 'anonymous' | 'volume';
   readonly container: PlacedContainer;
   /** False if the service may only be the container's under a new name. */
   readonly isSame: boolean;
@@ -50,7 +51,8 @@ function* sourcesOf({ containers, names, before, after }: Compared): Iterable<So
     // A directory behind a symbolic link is listed under both paths.
     for (const mount of new Map(container.mounts.map((m) => [m.target, m])).values()) {
       const { kind } = mount;
-      if (kind === 'directory' || kind === 'anonymous') yield { ...mount, kind, container, isSame };
+      if (kind === 'directory' || kind === 'anonymous' || kind === 'volume')
+        yield { ...mount, kind, container, isSame };
     }
   }
 }
@@ -112,7 +114,7 @@ function waysOut({ inventory, after }: Compared, source: Source, volume?: string
 
 const placeText = ({ kind, key, container }: Source): string =>
   `Docker Compose's container ${container.name} on node ${container.hostname} has that data in ` +
-  (kind === 'directory' ? `directory ${printable(key)}` : 'an anonymous volume');
+  (kind === 'anonymous' ? 'an anonymous volume' : `${kind} ${printable(key)}`);
 
 /** A deploy can fill a plain volume, if the service will run where the copy is. */
 function copyStep(compared: Compared, source: Source, use: DataUse | undefined): Refusal['step'] {
@@ -125,14 +127,32 @@ function copyStep(compared: Compared, source: Source, use: DataUse | undefined):
     : undefined;
 }
 
+const copiedMsOf = ({ inventory }: Compared, volume: string): number | undefined =>
+  inventory.holders(volume).find(({ composeStartedMs }) => composeStartedMs !== undefined)
+    ?.composeStartedMs;
+
 function isOutdated(compared: Compared, source: Source, volume: string): boolean {
-  const copiedMs = compared.inventory
-    .holders(volume)
-    .find(({ composeStartedMs }) => composeStartedMs !== undefined)?.composeStartedMs;
+  const copiedMs = copiedMsOf(compared, volume);
   return (
     copiedMs !== undefined &&
     usersOf(compared, source).users.some(({ compose }) => (compose?.startedMs ?? 0) > copiedMs)
   );
+}
+
+/**
+ * The node of a volume that tasks have written apart from the source. One that was filled by hand has no record before
+ * its first task, and from then on it succeeds the source: it has been on that node, and the container has not run since.
+ */
+function rivalHome(compared: Compared, source: Source, volume: string): string | undefined {
+  const { node, isRunning, compose } = source.container;
+  const known = compared.facts.volumes().find(({ name }) => name === volume);
+  if (known?.record?.home === undefined) return undefined;
+  const isHere = known.nodeIds.includes(node.id);
+  const isCopy = copiedMsOf(compared, volume) !== undefined;
+  if (isHere && (source.kind === 'volume' || isCopy)) return undefined;
+  const wasHere = isHere || known.record.formerHomes.some(({ nodeId }) => nodeId === node.id);
+  const hasRunSince = isRunning || (compose?.startedMs ?? 0) > millisOf(known.record.since);
+  return wasHere && !hasRunSince ? undefined : known.hostname;
 }
 
 /** A copy would miss their later writes. */
@@ -147,18 +167,29 @@ export function* emptyVolumes(compared: Compared): Iterable<Refusal> {
   for (const source of sourcesOf(compared)) {
     const { target, container } = source;
     if (before?.uses.some((old) => old.target === target) === true) continue;
-    const use = after.uses.find((each) => each.target === target);
+    const isNamed = source.kind === 'volume';
+    const use = after.uses.find((each) =>
+      isNamed ? each.key === source.key : each.target === target,
+    );
+    if (isNamed && (use === undefined || before?.uses.some(({ key }) => key === use.key) === true))
+      continue;
     const volume = use?.kind === 'volume' ? use.key : undefined;
     const lead = `cannot start service ${after.name}`;
     const refuse = (text: string): Refusal =>
       refusal('left-behind', after, use?.name ?? target, `${lead} ${text}`);
     const forget = `${stopCommand(container)} && ${docker('rm', container.name)}`;
-    if (startsEmpty(compared, source, use)) {
+    const rival = volume === undefined ? undefined : rivalHome(compared, source, volume);
+    if (!isNamed && startsEmpty(compared, source, use)) {
       const step = copyStep(compared, source, use);
       const ways = waysOut(compared, source, volume);
       yield { ...refuse(`on an empty volume at ${target}: ${placeText(source)}. ${ways}`), step };
       if (step !== undefined) yield* otherWriters(compared, source);
-    } else if (volume !== undefined && isOutdated(compared, source, volume)) {
+    } else if (volume !== undefined && rival !== undefined) {
+      yield refuse(
+        `on volume ${volume}, which an earlier deploy has left on node ${rival}: ${placeText(source)}. ` +
+          `To use Compose's data, and lose what only that volume has, run "skein volume rm ${shellQuote(volume)}". To keep the volume, run on node ${container.hostname}: ${forget}`,
+      );
+    } else if (volume !== undefined && !isNamed && isOutdated(compared, source, volume)) {
       const removal = use && homeOf(compared.facts, after, use) ? 'skein' : 'docker';
       yield refuse(
         `on volume ${volume}, which is an earlier copy: ${placeText(source)}, and may have written more since. ` +
