@@ -110,3 +110,68 @@ test('[MOVE6] sent files leave the owners and modes of the copy', AS_ROOT, async
   const { uid, gid } = fs.statSync(volume.at('differs'));
   assert.deepEqual([uid, gid, fs.statSync(volume.at('same')).mode & 0o777], [70, 71, 0o666]);
 });
+
+const READ_ONLY = {
+  '../compose.yaml': 'services: { web: { image: a, volumes: ["./app:/app:ro"] } }',
+};
+
+test("[MOVE19] a read-only directory needs the server's untracked files, and tracked ones are a question", async (t) => {
+  const { laptop, server } = await openSentLab(t);
+  laptop.write(READ_ONLY);
+  server.write({ ...filesOf([...SOURCE, '@.env'], 1), old: 'server', '.git/HEAD': 'server' });
+  await assert.rejects(laptop.moveIn(), /would lose files.*: differs, differs\.env, /);
+  laptop.write({ ...filesOf([...SOURCE, '@.env'], 0), '../.gitignore': GITIGNORE, old: 'laptop' });
+  laptop.commit();
+  laptop.remove('old');
+  laptop.commit();
+  await assert.rejects(
+    laptop.moveIn(),
+    /: differs\.env, [^,]+\/remote, remote, remote\.env\n  Mount that absolute/,
+  );
+  for (const each of [...SOURCE, '@.env']) server.remove(each.replace('@', 'remote'));
+  for (const each of [laptop, server]) each.remove("it's a\n$(name)");
+  laptop.write({ 'differs.env': 'server' });
+  assert.match((await laptop.moveIn()).dangers.join(), /differ on the server: differs, old\. /);
+});
+
+test("[MOVE19] an ignored read-only file must be the server's", async (t) => {
+  const { laptop, server } = await openSentLab(t);
+  laptop.write({ ...READ_ONLY, '../.gitignore': 'app\n', '': 'laptop' });
+  laptop.commit();
+  server.write({ '': 'server' });
+  await assert.rejects(laptop.moveIn(), /would lose files.*: \.\/app\n/);
+  laptop.write({ '': 'server' });
+  assert.deepEqual((await laptop.moveIn()).dangers, []);
+});
+
+for (const isMoved of [true, false]) {
+  test(`[REM34] without Git, a local run stays out of a directory that ${isMoved ? 'a move' : 'a container'} has filled`, async (t) => {
+    const { laptop, server, volume } = await openSentLab(t);
+    if (!isMoved) await laptop.deploy();
+    (isMoved ? server : volume).write({ table: 'server' });
+    if (isMoved) await laptop.moveIn();
+    for (const path of ['wal9', 'table']) {
+      laptop.write({ [path]: 'laptop' });
+      const { isChanged, dangers } = await laptop.deploy();
+      assert.match(dangers.join(), /do not get the files in \.\/app, because containers/);
+      assert.deepEqual([isChanged, volume.files()], [false, { table: 'server' }]);
+    }
+    laptop.remove('table');
+    laptop.commit();
+    await laptop.deploy();
+    assert.deepEqual(volume.files(), { table: 'server', wal9: 'laptop' });
+  });
+}
+
+test('[REM34] without Git, source that was sent before is sent again when its mount returns', async (t) => {
+  const { laptop, volume } = await openSentLab(t);
+  const file = fs.readFileSync(laptop.at('../compose.yaml'));
+  laptop.write({ code: '1' });
+  await laptop.deploy();
+  volume.write({ cache: 'server' });
+  laptop.write({ '../compose.yaml': 'services: { web: { image: a } }' });
+  await laptop.deploy();
+  laptop.write({ '../compose.yaml': file, code: '2' });
+  assert.deepEqual((await laptop.deploy()).dangers, []);
+  assert.deepEqual(volume.files(), { code: '2', cache: 'server' });
+});

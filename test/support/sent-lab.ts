@@ -147,19 +147,23 @@ const release = (
 
 /** The server's shell, with as much of `docker` as a copy needs. */
 const shellOf =
-  ({ data }: Lab): Shell =>
+  ({ data, root }: Lab): Shell =>
   (_, script, input = '') => {
-    const docker = 'docker() { case "$*" in *Mountpoint*) echo "$0";; *inspect*) false;; esac; }';
-    return run('sh', ['-ec', `${docker}\n${script}`, data], { input, timeoutMs: 60_000 });
+    const docker =
+      'docker() { case "$*" in *Mountpoint*) echo "$0";; *.Source*) echo "$server";; *inspect*) false;; esac; }';
+    return run('sh', ['-ec', `server=$1; ${docker}\n${script}`, data, join(root, 'server')], {
+      input,
+      timeoutMs: 60_000,
+    });
   };
 
-const webContainerWith = (mount: ForeignMount): OldContainer => ({
+const webContainerWith = (mounts: readonly ForeignMount[]): OldContainer => ({
   ...ComposeDetails.create(),
   name: 'shop-web-1',
   project: 'shop',
   service: 'shop_web',
   isRunning: false,
-  mounts: [mount],
+  mounts,
   nodeId: '',
   hostname: '',
 });
@@ -191,8 +195,12 @@ function checkout(lab: Lab, directory: string) {
     moveIn: (meanwhile?: () => void) =>
       release(lab, async (cluster, terminal) => {
         const [key, target] = [join(lab.root, 'server'), '/app'];
+        // Nodes report only writable mounts.
+        const isReadOnly = fs.readFileSync(file, 'utf8').includes(':ro');
         const containers = [
-          webContainerWith(ForeignMount.create({ kind: 'directory', key, target })),
+          webContainerWith(
+            isReadOnly ? [] : [ForeignMount.create({ kind: 'directory', key, target })],
+          ),
         ];
         const old = { containers, shell: shellOf(lab), manifests: new Map<string, string>() };
         const { desired, describe } = await preparedStack(
@@ -204,7 +212,7 @@ function checkout(lab: Lab, directory: string) {
         const plan = await planDeploy(cluster, desired, {});
         meanwhile?.();
         const copy = { containerId: '', directory: key, target, volume: 'shop_dir-app' };
-        await hostAt(old.shell, 'shop', lab.root, old.manifests).copy(copy, 1);
+        if (!isReadOnly) await hostAt(old.shell, 'shop', lab.root, old.manifests).copy(copy, 1);
         return { ...plan, changes: describe(plan.changes) };
       }),
   };

@@ -45,6 +45,7 @@ import {
   Unsendable,
 } from './local-files.ts';
 import { withNestedMounts } from './nested-sources.ts';
+import { compareReadOnly } from './read-only-originals.ts';
 import {
   isCovered,
   isLeftOut,
@@ -185,6 +186,7 @@ class Binds {
       if (single === undefined) await this.#decideDirectory(source, kind);
       else if (isRemote && this.#keepsData(source)) {
         this.#send(source, 'file', single);
+        await this.#compareReadOnly(source);
         this.dangers.push(
           ...single.dangers,
           ...(await hiddenFileDangers(source, all, this.#stored)),
@@ -214,6 +216,7 @@ class Binds {
     const { paths, refusal } = await withheldIn(source, this.#project, this.#stored);
     this.refusals.push(...refusal);
     const sent = { ...source, withheld: paths };
+    await this.#compareReadOnly(sent);
     if (!exists && !isWritten) {
       await this.#sendDirectory(sent, kind);
       this.warnings.push(...rotationWarnings(sent, this.#stored));
@@ -221,6 +224,12 @@ class Binds {
       await this.#useVolume(sent, kind);
       this.#asVolume.add(source);
     }
+  }
+
+  async #compareReadOnly(source: BindSource): Promise<void> {
+    const { refusals, dangers } = await compareReadOnly(source, this.#stored.readersOf(source));
+    this.refusals.push(...refusals);
+    this.dangers.push(...dangers);
   }
 
   /** Refuses the source if a service has been writing to other storage at its target. Returns whether none has. */

@@ -72,6 +72,16 @@ export class GitIgnores {
     return new Set(await this.#matching(untracked));
   }
 
+  /** Those that a commit has deleted, and that are not ignored now. */
+  async deletedAmong(paths: readonly string[]): Promise<ReadonlySet<string>> {
+    if (paths.length === 0) return new Set();
+    const log = ['log', '--all', '--format=', '--name-only', '--no-renames', '--diff-filter=D'];
+    const args = ['--literal-pathspecs', ...log, '--relative', '-z', '--', this.#prefix || '.'];
+    const all = new Set(await listFromGit(this.#directory, args));
+    const deleted = paths.filter((path) => all.has(posix.join(this.#prefix, path)));
+    return new Set(deleted).difference(await this.ignored(deleted));
+  }
+
   async #matching(paths: readonly string[]): Promise<readonly string[]> {
     if (paths.length === 0) return [];
     // The dot keeps a name that starts with a colon literal.

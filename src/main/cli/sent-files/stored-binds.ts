@@ -128,6 +128,13 @@ export class StoredBinds {
     return found && { ...this.#old, directory: found.key, volume: this.volumeOf(source) };
   }
 
+  /** The project, with only the containers of new services, if no copy or volume has the source's files. */
+  readersOf(source: BindSource): Predecessor {
+    const isKept = this.hasVolume(source) || this.originalOf(source) !== undefined;
+    const containers = this.#old.containers.filter(({ service }) => !this.#specs.has(service));
+    return { ...this.#old, containers: isKept ? [] : containers };
+  }
+
   /** Whether its volume is from a version that sent no files to volumes. */
   isOlderVolume(source: Named): boolean {
     const mounts = this.#mountsOf(source);

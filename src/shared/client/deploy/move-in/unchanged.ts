@@ -66,7 +66,7 @@ function compareData({ mounts, imageVolumes }: OldContainer, spec: ServiceSpec, 
     const isEmptied = mount === undefined ? imageVolumes.includes(old.target) : isTmpfs(mount);
     return old.kind !== 'anonymous' && (isEmptied || (hasNew && !kept.includes(old)));
   });
-  return { kept, lost };
+  return { kept, lost, changed };
 }
 
 export function* changeRefusals(spec: ServiceSpec, around: Surroundings): Iterable<string> {
@@ -79,11 +79,16 @@ export function* changeRefusals(spec: ServiceSpec, around: Surroundings): Iterab
   const words = replaced.map((old) => shellQuote(old.name)).join(' ');
   const ways = `with the files and variables that Compose runs, and change them in a second deploy. To go on without a copy of its directories, run on that node: docker stop ${words} && docker rm ${words}`;
   for (const old of replaced) {
-    const { kept, lost } = compareData(old, spec, containers);
+    const { kept, lost, changed } = compareData(old, spec, containers);
     const whose = `Docker Compose's ${words} on node ${old.hostname}`;
     for (const { kind, key, target } of lost) {
       const way = kind === 'directory' ? 'Mount that absolute path, or move' : 'Move';
-      yield `cannot start service ${name} without its data: ${whose} has ${key} at ${target}, and the service would get something else. ${way} ${ways}`;
+      const inner = changed.find((use) => use.target !== target && isWithin(use.target, target));
+      const cause =
+        inner && kind === 'directory'
+          ? ` at ${inner.target}. If another service mounts that subdirectory, mount the whole directory there instead, under Compose too`
+          : '';
+      yield `cannot start service ${name} without its data: ${whose} has ${key} at ${target}, and the service would get something else${cause}. ${way} ${ways}`;
     }
     const isExcluded = nodes.some((node) => node.id === old.nodeId && !matches(node));
     if (isExcluded && kept.some(({ kind }) => kind !== 'remote'))
