@@ -115,7 +115,7 @@ const READ_ONLY = {
   '../compose.yaml': 'services: { web: { image: a, volumes: ["./app:/app:ro"] } }',
 };
 
-test("[MOVE21] a read-only directory needs the server's untracked files, and tracked ones are a question", async (t) => {
+test("[MOVE20] a read-only directory needs the server's untracked files, and tracked ones are a question", async (t) => {
   const { laptop, server } = await openSentLab(t);
   laptop.write(READ_ONLY);
   server.write({ ...filesOf([...SOURCE, '@.env'], 1), old: 'server', '.git/HEAD': 'server' });
@@ -134,7 +134,7 @@ test("[MOVE21] a read-only directory needs the server's untracked files, and tra
   assert.match((await laptop.moveIn()).dangers.join(), /differ on the server: differs, old\. /);
 });
 
-test("[MOVE21] an ignored read-only file must be the server's", async (t) => {
+test("[MOVE20] an ignored read-only file must be the server's", async (t) => {
   const { laptop, server } = await openSentLab(t);
   laptop.write({ ...READ_ONLY, '../.gitignore': 'app\n', '': 'laptop' });
   laptop.commit();

@@ -1,4 +1,4 @@
-/** A move does not copy what Docker Compose's containers only read, so this machine must have those files (MOVE21). */
+/** A move does not copy what Docker Compose's containers only read, so this machine must have those files (MOVE20). */
 import { lstatSync, readFileSync, readlinkSync, statSync } from 'node:fs';
 import { posix } from 'node:path';
 import { type Finding, warning } from '../../../shared/client/consequences/facts.ts';
